@@ -6,6 +6,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/browse"
+	"amqpd/broker/xdeath"
 	"amqpd/internal/budget"
 	"amqpd/internal/steady"
 	"amqpd/message"
@@ -74,7 +75,7 @@ func (a *Agent) Browse(query BrowseQuery) (page BrowsePage, err error) {
 		if err != nil {
 			return err
 		}
-		match, err := query.Filter.compile(here.numbering(), ch.c.batch.now)
+		match, err := query.Filter.compile(here.numbering(), here.vhost.hadConsumer, ch.c.batch.now)
 		if err != nil {
 			return err
 		}
@@ -181,10 +182,11 @@ func (p *pager) add(e *peeked) {
 // peeked is a queue entry found by peek. It holds a store reference to its message.
 type peeked struct {
 	store.Entry
-	state    MessageState
-	acquired uint32 // see queue.Queue.Acquired
-	priority uint8  // for display
-	arrived  int64  // likewise; 0 if unknown
+	state     MessageState
+	undecided bool   // it is prepared or cancellable, and not committed
+	acquired  uint32 // see queue.Queue.Acquired
+	priority  uint8  // for display
+	arrived   int64  // likewise; 0 if unknown
 }
 
 func (g *peeked) redelivered() bool { return g.Flags&store.FlagRedelivered != 0 }
@@ -223,7 +225,10 @@ func (q *localQueue) peek(at *span, most int) (list []peeked) {
 		}
 		q.b.store.Retain(e.Pos, 1)
 		arrived := q.b.stats.ages.Arrival(&q.arrivals, q.id, e.Seq)
-		list = append(list, peeked{e, q.stateOf(e.Seq, ready), q.core.Acquired(e.Seq, e.Deliveries), q.core.PriorityOf(e.Priority), arrived})
+		list = append(list, peeked{
+			Entry: e, state: q.stateOf(e.Seq, ready), undecided: q.core.Undecided(&e),
+			acquired: q.core.Acquired(e.Seq, e.Deliveries), priority: q.core.PriorityOf(e.Priority), arrived: arrived,
+		})
 	}
 	return list
 }
@@ -293,7 +298,7 @@ type matcher struct {
 }
 
 // compile prepares the filter for the queue that has the given numbering. The error is 406 for an invalid selector.
-func (f MessageFilter) compile(numbering browse.Numbering, now int64) (matcher, error) {
+func (f MessageFilter) compile(numbering browse.Numbering, hadConsumer xdeath.HadConsumer, now int64) (matcher, error) {
 	selector, err := browse.Selector(f.Selector)
 	if err != nil {
 		return matcher{}, amqp.PreconditionFailed(0, "%v", err)
@@ -301,7 +306,7 @@ func (f MessageFilter) compile(numbering browse.Numbering, now int64) (matcher, 
 	content := browse.Filter{
 		Exchange: f.Exchange, RoutingKey: f.RoutingKey, Pattern: browse.Pattern(f.RoutingPattern), MessageID: f.MessageID,
 		Body: []byte(f.Body), OlderThan: f.OlderThan, YoungerThan: f.YoungerThan, Now: now,
-		DeathReason: f.DeathReason, DeathQueue: f.DeathQueue, Selector: selector,
+		DeathReason: f.DeathReason, DeathQueue: f.DeathQueue, HadConsumer: hadConsumer, Selector: selector,
 	}
 	for _, h := range f.Headers {
 		content.Headers = append(content.Headers, browse.Header(h))

@@ -169,7 +169,7 @@ func TestFilter(t *testing.T) {
 		{"of no age", MessageFilter{YoungerThan: time.Hour}, made("", "q", amqp.PropertyList{}, ""), false},
 		{"of an age made up", MessageFilter{OlderThan: time.Hour}, made("", "q", amqp.PropertyList{Timestamp: 1<<64 - 1}, ""), false},
 	} {
-		matcher, _ := row.filter.compile(browse.Numbering{}, now.UnixMilli())
+		matcher, _ := row.filter.compile(browse.Numbering{}, func(string) bool { return true }, now.UnixMilli())
 		if got := matcher.payload(row.payload); got != row.want {
 			t.Errorf("%s: %t", row.name, got)
 		}
@@ -193,7 +193,7 @@ func TestFilter_Hostile(t *testing.T) {
 	}
 	body := strings.Repeat("a", 1<<20) + "b"
 	payload := append(append(env, amqp.AppendHeaderPayload(nil, uint64(len(body)), &list)...), body...)
-	m, _ := filter.compile(browse.Numbering{}, 0)
+	m, _ := filter.compile(browse.Numbering{}, func(string) bool { return true }, 0)
 	if !m.payload(payload) {
 		t.Error("what fits does not")
 	}

@@ -4,7 +4,6 @@ import (
 	"runtime"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/browse"
 	"amqpd/internal/messagecount"
 	"amqpd/message"
 	"amqpd/store"
@@ -56,7 +55,7 @@ func (c *counter) open(ch *channel) error {
 	}
 	c.q = q
 	c.at.end, c.counts.Total = q.extent()
-	c.match, err = c.filter.compile(q.numbering(), ch.c.batch.now)
+	c.match, err = c.filter.compile(q.numbering(), q.vhost.hadConsumer, ch.c.batch.now)
 	return err
 }
 
@@ -86,7 +85,7 @@ func (c *counter) step(ch *channel) error {
 			c.counts.Unreadable++
 		} else if c.match.payload(payload) {
 			env, header, _ := message.Split(payload)
-			browse.Count(c.counts, env, header)
+			c.match.content.Count(c.counts, env, header)
 		}
 	}
 	for i := range list {

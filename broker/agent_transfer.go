@@ -36,7 +36,7 @@ type TransferRequest struct {
 	// RedriveToQueue makes TransferRedrive put a message into the queue that gave it up, instead
 	// of publishing it to the exchange through which it reached that queue.
 	RedriveToQueue bool
-	Filter         MessageFilter // State is ignored, because only ready messages are moved
+	Filter         MessageFilter // whatever its State, only ready and delayed messages are taken
 	MaxRate        int           // messages per second, or 0 for no limit
 	Limit          int64         // number of messages, or 0 for all
 	// LastPosition, unless it is 0, spares the messages that arrived after the one at this position, which may have left since.
@@ -89,6 +89,10 @@ const (
 	stepsPerSecond = 10
 	// quotaPause is the time after which a transfer tries again in a full virtual host.
 	quotaPause = 500 * time.Millisecond
+	// fullPause is the time after which a transfer tries a full destination again. If the destination has taken nothing for
+	// fullPatience, its consumers are probably not at work, and the transfer pauses.
+	fullPause    = 50 * time.Millisecond
+	fullPatience = 3 * time.Second
 )
 
 // transfer is one running or finished transfer. Its goroutine owns all fields that are not guarded.
@@ -103,13 +107,18 @@ type transfer struct {
 	at              span              // part of the queue that remains to be scanned
 	lastCounted     uint64            // in a trial: the sequence number of the last message that would go
 	failedInRow     int               // messages that failed since the last success
-	next            time.Time         // earliest time of the next step under MaxRate or a quota
+	next            time.Time         // earliest time of the next step under MaxRate or a quota, or for a full destination
+	fullSince       time.Time         // since when the destination has been full and taken nothing, or zero
+	room            int               // limits the messages of a step, so that a full destination need not refuse many
+	lastFailure     string            // why the latest failed message stays in the source, or ""
+	needsUpgrade    bool              // a message of this step has met errAwaitsUpgrade
 	overQuota       bool              // a message of this step has found no room in the virtual host
 	held            atomic.Bool       // overQuota of the last step; any goroutine reads it
 	reported        TransferState     // last state reported to watchers
 	bytes           []byte            // copies of the messages in this step
 	picks           []pick            // messages in this step
 	partlyDelivered map[uint64]bool   // by sequence number: messages that only some target queues accepted
+	copiedAhead     map[uint64]bool   // by sequence number: copies that arrived behind a refused one, and so are not repeated
 	headers         *handling.Rules   // of the source, in this step
 	stayed          map[uint64]uint64 // by group: the sequence number of its first message that stays in the source
 	wake            chan struct{}     // capacity 1; signals a change of state
@@ -164,13 +173,13 @@ func (a *Agent) newTransfer(ch *channel, ask TransferRequest, trial bool) (*tran
 	if err != nil {
 		return nil, err
 	}
-	match, err := ask.Filter.compile(here.numbering(), ch.c.batch.now)
+	match, err := ask.Filter.compile(here.numbering(), here.vhost.hadConsumer, ch.c.batch.now)
 	if err != nil {
 		return nil, err
 	}
 	x := &transfer{
 		table: &a.b.transfers, agent: a, q: here, request: ask, match: match, trial: trial,
-		wake: make(chan struct{}, 1), stayed: map[uint64]uint64{},
+		wake: make(chan struct{}, 1), stayed: map[uint64]uint64{}, copiedAhead: map[uint64]bool{}, room: peekMax,
 		view: TransferView{
 			TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
 		},

@@ -9,11 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/backup"
-	"amqpd/broker/internal/handling"
 	"amqpd/broker/internal/seqrange"
-	"amqpd/broker/xdeath"
-	"amqpd/exchange"
-	"amqpd/message"
 	"amqpd/store"
 )
 
@@ -27,7 +23,7 @@ func (x *transfer) run() {
 		x.step()
 		x.agent.b.moves.Leave()
 	}
-	x.bytes, x.picks, x.stayed = nil, nil, nil
+	x.bytes, x.picks, x.stayed, x.copiedAhead = nil, nil, nil, nil
 	v, refused := x.snapshot(), ""
 	if v.State == TransferFailed {
 		refused = v.Error
@@ -118,7 +114,7 @@ func (x *transfer) step() {
 	b.store.Throttle()
 	begin := time.Now()
 	moved := 0
-	x.overQuota = false
+	x.overQuota, x.needsUpgrade = false, false
 	err := x.agent.withChannel(func(ch *channel) error {
 		if err := x.recheck(ch); err != nil {
 			return err
@@ -170,9 +166,9 @@ func (x *transfer) recheck(ch *channel) error {
 
 // stepSize returns the number of messages that the next step may move.
 func (x *transfer) stepSize() int {
-	n := peekMax
+	n := x.room
 	if x.headers != nil && x.headers.GroupBy != "" {
-		n = transferMaxGrouped
+		n = min(n, transferMaxGrouped)
 	}
 	if x.request.MaxRate > 0 {
 		n = min(n, max(1, x.request.MaxRate/stepsPerSecond))
@@ -190,7 +186,7 @@ func (x *transfer) choose(t *batch) (examined int) {
 	t.reader.Expect(store.Messages(list, x.match.toRead))
 	defer t.reader.Done()
 	for len(list) > examined && len(x.picks) < room && len(x.bytes) < transferMaxBytes {
-		if p, chosen := x.examine(t, &list[examined]); chosen && p.state != ReadyState {
+		if p, chosen := x.examine(t, &list[examined]); chosen && p.state == UnackedState {
 			x.stays(&p)
 		} else if chosen {
 			p.nth = examined
@@ -208,13 +204,17 @@ func (x *transfer) choose(t *batch) (examined int) {
 	return examined
 }
 
-// examine applies the filter to one entry, and copies the message if it is chosen. One that is not ready
-// matters only to its group.
+// examine applies the filter to one entry, and copies the message if it is chosen. One that a consumer holds
+// matters only to its group. An undecided one is chosen with an error, so that the operator learns that it stays.
 func (x *transfer) examine(t *batch, e *peeked) (p pick, chosen bool) {
-	if e.state != ReadyState && e.Group == 0 || e.Expiry != 0 && e.Expiry <= t.now || !x.match.entry(e) {
+	isExpired := e.Expiry != 0 && e.Expiry <= t.now
+	if (e.state == UnackedState && e.Group == 0) || isExpired || x.copiedAhead[e.Seq] || !x.match.entry(e) {
 		return p, false
 	}
 	p = pick{peeked: *e, at: -1}
+	if e.undecided {
+		p.err = errUndecided
+	}
 	if !x.reads(e) {
 		return p, true
 	}
@@ -308,7 +308,7 @@ func (x *transfer) publish(ch *channel, picks []pick) (logged bool) {
 	t := ch.c.batch
 	for i := range picks {
 		p := &picks[i]
-		if x.isBehindGroup(p) {
+		if x.isBehindGroup(p) && !p.undecided {
 			p.err = errBehindGroup
 		} else if p.err == nil {
 			p.err = x.route(ch, p)
@@ -359,8 +359,12 @@ var (
 	errFull            = errors.New("the destination is full")
 	errOverQuota       = errors.New("it waits for room under the virtual host's max-stored-bytes")
 	errDestinationDown = errors.New("the destination's node is down")
-	errBehindGroup     = errors.New("an earlier message of its group waits, is unacknowledged or could not be moved")
-	errRolledBack      = errors.New("it left its queue undecided, so it counts as rolled back")
+	errAwaitsUpgrade   = errors.New("the destination is on another node, which can be trusted with its length limit or the message's " +
+		"due time only when all nodes are upgraded")
+	errBehindGroup = errors.New("an earlier message of its group is unacknowledged or could not be moved")
+	errUndecided   = errors.New("it waits for its commit or rollback")
+	errNotDue      = errors.New("it is not due yet, and a stream would deliver it at once")
+	errRolledBack  = errors.New("it left its queue undecided, so it counts as rolled back")
 )
 
 // end settles the picks that arrived, requeues the others and updates the counters. It returns the
@@ -375,9 +379,14 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 			gone = seqrange.Append(gone, p.Seq)
 			moved++
 			x.failedInRow = 0
+			if full && x.request.Action == TransferCopy {
+				x.copiedAhead[p.Seq] = true
+			}
 			continue
 		}
-		back = seqrange.Append(back, p.Seq)
+		if !p.undecided {
+			back = seqrange.Append(back, p.Seq)
+		}
 		if p.partlyDelivered && x.request.Action != TransferCopy {
 			marked = seqrange.Append(marked, p.Seq)
 			x.notePartlyDelivered(p.Seq)
@@ -391,6 +400,7 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 		default:
 			problem = p
 			failed++
+			x.lastFailure = p.describeError()
 			x.noteFailure(p)
 		}
 	}
@@ -417,7 +427,7 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 
 // noteFailure counts a message that stays towards the consecutive failures that end a transfer.
 func (x *transfer) noteFailure(p *pick) {
-	if p.err != errBehindGroup && p.err != errRolledBack { // those say nothing about the messages to come
+	if p.err != errBehindGroup && p.err != errRolledBack && p.err != errUndecided { // those say nothing about the messages to come
 		x.failedInRow++
 	}
 }
@@ -431,14 +441,37 @@ func (x *transfer) notePartlyDelivered(seq uint64) {
 	x.partlyDelivered[seq] = true
 }
 
+func (p *pick) describeError() string { return fmt.Sprintf("message %d: %v", p.Seq, p.err) }
+
 // retryable reports whether the destination may accept the message later.
 func (p *pick) retryable() bool {
-	return p.err == errFull || p.err == errDestinationDown || p.err == errOverQuota
+	return p.err == errFull || p.err == errDestinationDown || p.err == errOverQuota || p.err == errAwaitsUpgrade
 }
 
-// count records the result of a step. A retryable failure pauses the transfer, and too many
+// awaitsRoom paces the transfer for a destination whose consumers make room, and reports whether the transfer tries again by
+// itself. It does not if other queues have taken a refused message, because every attempt would give those a duplicate.
+func (x *transfer) awaitsRoom(moved int, problem *pick) bool {
+	if problem == nil || problem.err != errFull {
+		x.room, x.fullSince = min(2*x.room, peekMax), time.Time{}
+		return false
+	}
+	now := time.Now()
+	x.room = max(moved, 1)
+	if moved > 0 || x.fullSince.IsZero() {
+		x.fullSince = now
+	}
+	if now.Sub(x.fullSince) >= fullPatience || slices.ContainsFunc(x.picks, func(p pick) bool { return p.partlyDelivered }) {
+		x.fullSince = time.Time{}
+		return false
+	}
+	x.next = now.Add(fullPause)
+	return true
+}
+
+// count records the result of a step. A retryable failure pauses the transfer, unless the transfer waits for room. Too many
 // consecutive failures end it.
 func (x *transfer) count(examined, moved, failed int, problem *pick) {
+	awaitsRoom := x.awaitsRoom(moved, problem)
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	v := &x.view
@@ -446,18 +479,16 @@ func (x *transfer) count(examined, moved, failed int, problem *pick) {
 	v.Moved += int64(moved)
 	v.Failed += int64(failed)
 	x.rate.note(time.Now(), v.Moved)
-	if x.held.Load() {
-		v.Error = ""
-	}
+	v.Error = x.lastFailure // a reason to wait is shown only while it holds
 	if problem == nil {
 		return
 	}
-	v.Error = fmt.Sprintf("message %d: %v", problem.Seq, problem.err)
+	v.Error = problem.describeError()
 	if v.State != TransferRunning {
 		return
 	}
 	switch {
-	case problem.err == errOverQuota: // it goes on by itself
+	case problem.err == errOverQuota || awaitsRoom: // it goes on by itself
 	case problem.retryable():
 		v.State = TransferPaused
 	case x.failedInRow >= transferFailures:
@@ -502,151 +533,4 @@ func (p *rateMeter) now(now time.Time, sum int64) float64 {
 		return p.rate
 	}
 	return float64(sum-p.sum) / since.Seconds()
-}
-
-// route routes a pick and adds it to the batch. The error says why it has no destination.
-func (x *transfer) route(ch *channel, p *pick) error {
-	var m batchMessage
-	queues, err := x.destinations(ch, p, &m)
-	if err != nil {
-		return err
-	}
-	x.overQuota = x.overQuota || !x.takeRoom(len(queues), m.storedSize())
-	if x.overQuota {
-		return errOverQuota
-	}
-	t := ch.c.batch
-	p.at = len(t.msgs)
-	t.add(&m, queues)
-	return nil
-}
-
-// destinations sets m to the message that a pick becomes, and returns the queues that get the message.
-func (x *transfer) destinations(ch *channel, p *pick, m *batchMessage) (queues []*queueRef, err error) {
-	t, v := ch.c.batch, ch.c.vhost
-	env, header, body, secret := message.SplitWithBCC(p.payload)
-	header = x.headers.Spend(header, false)
-	if x.request.ToQueue == nil {
-		header = handling.WithSpentDelayNegated(header)
-	}
-	*m = batchMessage{env: env, header: header, body: body, ttl: -1, verbatim: true, keptBySender: true, redelivered: p.resent}
-	m.header = xdeath.Republished(header, m.properties().Headers)
-	switch {
-	case secret && x.request.ToQueue != nil:
-		m.hideBCC()
-	case secret:
-		m.header = message.WithoutHeader(m.header, "BCC")
-	}
-	switch {
-	case x.request.ToQueue != nil:
-		queues = t.into(m, v.queue(*x.request.ToQueue))
-	case x.request.ToExchange != nil:
-		queues, err = x.publishTo(ch, m)
-	default:
-		queues, err = x.redrive(ch, m)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if x.request.Action != TransferCopy {
-		queues = slices.DeleteFunc(queues, func(q *queueRef) bool { return q == x.q.queueRef })
-	}
-	if len(queues) == 0 {
-		return nil, errNoQueue
-	}
-	if (x.request.Action == TransferRedrive || slices.ContainsFunc(queues, func(q *queueRef) bool { return q.prepared })) && handling.IsRolledBack(header) {
-		return nil, errRolledBack
-	}
-	return queues, nil
-}
-
-// takeRoom counts what a message adds to the virtual host, or returns false if that is full.
-func (x *transfer) takeRoom(queues, size int) bool {
-	if x.request.Action == TransferCopy {
-		return x.q.vhost.space().Copy(queues, size)
-	}
-	return queues == 1 || x.q.vhost.space().Spread(queues-1, size)
-}
-
-// into prepares m for a single queue and returns that queue as a target list, which is empty if q is
-// nil.
-func (t *batch) into(m *batchMessage, q *queueRef) []*queueRef {
-	m.takeTraits()
-	if t.targets = t.targets[:0]; q != nil {
-		t.targets = append(t.targets, q)
-	}
-	return t.targets
-}
-
-// publishTo routes a message through the destination exchange, with its own keys or with the requested
-// one.
-func (x *transfer) publishTo(ch *channel, m *batchMessage) ([]*queueRef, error) {
-	_, own, err := amqp.SplitEnvelope(m.env)
-	if err != nil {
-		return nil, err
-	}
-	key := string(own)
-	if x.request.RoutingKey != nil {
-		key = *x.request.RoutingKey
-	}
-	to, ok := ch.c.vhost.router.Exchange(*x.request.ToExchange)
-	if !ok {
-		return nil, errNoQueue
-	}
-	return x.routeFrom(ch, to, key, m, x.request.RoutingKey == nil)
-}
-
-// routeFrom routes a message through an exchange whose write permission was already checked.
-func (x *transfer) routeFrom(ch *channel, to exchange.Exchange, key string, m *batchMessage, senderKeys bool) ([]*queueRef, error) {
-	if e := ch.c.authorizeTopic(amqp.MethodBasicPublish, write, to, key); e != nil {
-		return nil, e
-	}
-	if senderKeys {
-		cc, bcc, _ := exchange.SenderKeys(m.properties().Headers) // routeBy ignores malformed ones
-		if err := ch.c.authorizeSenderKeys(to, cc, bcc); err != nil {
-			return nil, err
-		}
-	}
-	env, err := amqp.AppendEnvelope(nil, to.Name, key)
-	if err != nil {
-		return nil, err
-	}
-	m.env = env
-	t, v := ch.c.batch, ch.c.vhost
-	if x.trial {
-		return t.tryRoute(v, to.Name, m, senderKeys)
-	}
-	queues, err := t.routeBy(v, to.Name, m, senderKeys)
-	if err == nil {
-		t.countRouted(v.exchanges.Of(to.Name), len(queues))
-	}
-	return queues, err
-}
-
-// redrive removes a message's dead-letter history, and returns it to the queue that gave it up. Unless the request asks for that
-// queue alone, the message goes through the exchange by which it had reached the queue. That is impossible if the exchange no
-// longer exists, or is internal, as the exchange behind a delay queue often is.
-func (x *transfer) redrive(ch *channel, m *batchMessage) ([]*queueRef, error) {
-	origin, revived, err := xdeath.Revive(m.header)
-	if err != nil {
-		return nil, err
-	}
-	m.header = revived
-	if !x.request.RedriveToQueue {
-		to, err := ch.c.writable(origin.Exchange)
-		var refused *amqp.Error
-		switch {
-		case err == nil:
-			return x.routeFrom(ch, to, origin.Key, m, true)
-		case errors.As(err, &refused) && refused.Code != amqp.CodeNotFound && !to.Internal:
-			return nil, err
-		}
-	}
-	if e := ch.c.authorize(amqp.MethodBasicPublish, write, "exchange", ""); e != nil {
-		return nil, e
-	}
-	if m.env, err = amqp.AppendEnvelope(nil, origin.Exchange, origin.Key); err != nil {
-		return nil, err
-	}
-	return ch.c.batch.into(m, ch.c.vhost.declaredQueue(origin.Queue)), nil
 }

@@ -241,8 +241,11 @@ func TestTransfer_LeavesWhatFails(t *testing.T) {
 // they stay in the source.
 func TestTransfer_PausesWhenFull(t *testing.T) {
 	t.Parallel()
-	for _, overflow := range []string{"reject-publish", "reject-publish-dlx"} {
-		t.Run(overflow, func(t *testing.T) { pausesWhenFull(t, overflow) })
+	for _, overflow := range []string{"drop-head", "reject-publish", "reject-publish-dlx"} {
+		t.Run(overflow, func(t *testing.T) {
+			t.Parallel()
+			pausesWhenFull(t, overflow)
+		})
 	}
 }
 

@@ -54,7 +54,7 @@ func (x *transfer) reads(e *peeked) bool {
 		return true
 	case x.request.ToQueue != nil:
 		to := x.agent.vhost.queue(*x.request.ToQueue)
-		return e.Expiry != 0 || to == nil || to.prepared
+		return e.Expiry != 0 || e.state != ReadyState || to == nil || to.prepared
 	}
 	return !x.onlyCounts()
 }
@@ -82,7 +82,7 @@ func (x *transfer) tryStep(ch *channel, plan *transferplan.Plan) error {
 		p, chosen := x.examine(t, &list[i])
 		switch {
 		case !chosen:
-		case p.state != ReadyState:
+		case p.state == UnackedState:
 			x.stays(&p)
 		default:
 			x.tryPick(ch, &p, plan)
@@ -99,6 +99,7 @@ func (x *transfer) tryPick(ch *channel, p *pick, plan *transferplan.Plan) {
 	var queues []*queueRef
 	m := batchMessage{ttl: -1}
 	switch {
+	case p.undecided: // it has its error
 	case x.isBehindGroup(p):
 		p.err = errBehindGroup
 	case p.err != nil || x.onlyCounts() || x.request.Action == TransferDelete:

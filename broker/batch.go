@@ -47,6 +47,7 @@ type batch struct {
 
 	checked      bool // its queues have agreed to take all its messages; see commit
 	bodiesStored bool // by storeBodies, until reset
+	transferFull bool // the locked queue has refused a transferred message, which the later ones must not overtake
 
 	// The collected publishes, until reset.
 	msgs      []batchMessage

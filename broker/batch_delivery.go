@@ -43,12 +43,13 @@ type batchMessage struct {
 	waitsBriefly bool              // an internal message whose source picks up late acks; see retry.Flight
 	inFlight     bool              // its acks were late
 	keptBySender bool              // its source keeps it after a nack, as a transfer or at-least-once dead-lettering does
+	transferred  bool              // it comes from a transfer; see queue.Message.Transferred
 	redelivered  bool              // a queue may already have it
 	restored     bool              // it comes from a backup
 	verbatim     bool              // not a client's publish, so its headers cannot make it delayed, prepared, a decision or a duplicate
 	deliveries   uint16            // times that it was requeued before that backup
 	waited       uint32            // ms on the way to its queue's node; see forwardwire.SenderClock
-	saved        *handling.Message // how its queue handled it before that backup, or nil
+	saved        *handling.Message // how its queue handled it before that backup or transfer, or nil
 	remote       *confirm.List     // acks from other nodes that it waits for, or nil
 	deadLetter   *deadLetter       // set if it is a dead letter
 	taps         *tapRoute         // nil unless it has passed an exchange with taps

@@ -25,7 +25,7 @@ import (
 // queues on other nodes through them, and the relay of a client ends with that client.
 //
 // The clients did not choose to leave, so their departure must not remove messages. Their deliveries are requeued
-// without being counted, auto-delete queues wait for their next consumer, no will is sent, and the time until
+// without being counted, even beyond a length limit. Auto-delete queues wait for their next consumer, no will is sent, and the time until
 // x-expires starts again when the cluster reopens (peer.Node.LastDisruption).
 
 // serviceClosed asks a node what it has yet to stop after the cluster was closed. The answer is "" if that is nothing.

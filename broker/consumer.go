@@ -193,6 +193,7 @@ type leaving struct {
 	nodeStops    bool          // the client is on another node, which shuts down, or the cluster is closed
 	link         bool          // its deliveries are not counted: it is a link or amqpd consume, or the cluster is closed
 	returned     bool          // see queue.Leaving
+	shutOut      bool          // likewise
 	disconnected bool          // likewise
 }
 
@@ -268,6 +269,7 @@ func (c *conn) endChannels(chs ...*channel) {
 		part := &l.list[i]
 		part.nodeStops, part.disconnected = c.origin.stops || shutOut, disconnected
 		part.link = c.caps.link || c.caps.uncounted || shutOut
+		part.shutOut = shutOut
 		if part.queue.leave(t, part) {
 			unused = append(unused, part.queue)
 		}
@@ -326,7 +328,7 @@ func (q *localQueue) leave(t *batch, part *leaving) (last bool) {
 		return false
 	}
 	l := queue.Leaving{Held: part.held, Unsent: part.unsent, NodeStops: part.nodeStops, Returned: part.returned, Uncounted: part.link}
-	l.Disconnected = part.disconnected && !part.nodeStops
+	l.Disconnected, l.ShutOut = part.disconnected && !part.nodeStops, part.shutOut
 	consumed := 0
 	for _, k := range part.consumers {
 		consumed += k.Unacked()

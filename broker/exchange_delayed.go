@@ -129,6 +129,9 @@ func (q *localQueue) publishDelayed(t *batch, m *batchMessage) {
 	if v, has := amqp.Lookup(headers, handling.DueHeader); has && m.verbatim {
 		due, _ = v.Int()
 	}
+	if m.saved != nil { // a transfer brings a message that still had to wait
+		due = max(due, m.saved.Due)
+	}
 	own.header = handling.NegateDelay(m.header)
 	if m.stored != nil {
 		own.stored = message.MarkBCC(handling.NegateDelay(message.UnmarkBCC(m.stored)))

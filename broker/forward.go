@@ -150,7 +150,11 @@ func (t *batch) forward(grouped bool) {
 			t.misrouted = true
 			continue
 		}
-		if m.saved != nil { // it would arrive without its due time and role
+		if m.saved != nil && !m.transferred { // it would arrive without its due time and role
+			m.refused = true
+			continue
+		}
+		if m.transferred && l.q.awaitsUpgrade(m) { // the queue has moved since the transfer checked this
 			m.refused = true
 			continue
 		}
@@ -339,7 +343,11 @@ func (f *forwarder) worthWaiting(queues []uint64) bool {
 // flags in the last chunk. REQUIRES mu.
 func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped bool) (flagsAt int) {
 	f.last++
-	flags := byte(forwardwire.LateAcks)
+	flags := byte(forwardwire.Ordinary)
+	asTransfer := m.transferred && f.b.node.Enabled(peer.FeatureAfter090)
+	if asTransfer {
+		flags = 0
+	}
 	if m.keptBySender {
 		flags |= forwardwire.KeptBySender
 	}
@@ -362,7 +370,11 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 		flags |= forwardwire.Stamped
 		f.ids = f.appendStamps(f.ids, t, links)
 	}
-	if f.ids[0] != 0 && mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes) { // 0.4.0 drops a timed reply
+	switch {
+	case asTransfer && m.saved != nil:
+		flags |= forwardwire.Timed
+		f.ids = append(f.ids, uint64(m.saved.Due))
+	case !asTransfer && f.ids[0] != 0 && mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes): // 0.4.0 drops a timed reply
 		flags |= forwardwire.Timed
 		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}

@@ -135,7 +135,7 @@ func (f *forwarder) stopIfIdle() bool {
 func (f *forwarder) skipRerouted() {
 	if f.last > max(f.acked, f.latest()) {
 		f.last++
-		f.append(f.last, forwardwire.LateAcks, nil, emptyPayload)
+		f.append(f.last, forwardwire.Ordinary, nil, emptyPayload)
 	}
 }
 

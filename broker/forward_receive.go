@@ -70,7 +70,6 @@ type receiver struct {
 	traits       traitCache   // properties of the last message parsed
 	catchUpTried bool         // catchUp was called since the last read
 	catchUpDone  bool         // and it succeeded
-	lateAcks     bool         // the sender set forwardwire.LateAcks
 
 	waits []forwardack.QueueWait // replicas and deletes that the batch's messages wait for
 }
@@ -177,11 +176,13 @@ func (in *receiver) message(b []byte) error {
 	m.takeFlags(flags)
 	m.take(payload)
 	in.takeTraits(m)
-	if times > 0 {
-		m.waited = in.clock.Waited(forwardwire.PublishTime(b[:8*n]))
+	switch {
+	case times > 0 && m.transferred:
+		m.waitUntil(forwardwire.TimeOf(b[:8*n]))
+	case times > 0:
+		m.waited = in.clock.Waited(forwardwire.TimeOf(b[:8*n]))
 	}
 	m.refused, m.nodeDown = !known, !known
-	in.lateAcks = flags&forwardwire.LateAcks != 0
 	if len(ids) == 8 && binary.BigEndian.Uint64(ids) == 0 {
 		in.reply(m, number)
 	}
@@ -216,7 +217,7 @@ func (in *receiver) reply(m *batchMessage, number uint64) {
 // takeFlags starts a message from the flags with which it was forwarded.
 func (m *batchMessage) takeFlags(flags byte) {
 	m.ttl, m.keptBySender, m.redelivered = -1, flags&forwardwire.KeptBySender != 0, flags&forwardwire.Resent != 0
-	m.verbatim = flags&forwardwire.Verbatim != 0
+	m.verbatim, m.transferred = flags&forwardwire.Verbatim != 0, flags&forwardwire.Ordinary == 0
 }
 
 // takeTraits is batchMessage.takeTraits with a cache, because consecutive messages usually have the
@@ -336,7 +337,7 @@ func (in *receiver) numbersOf(first int32) (numbers []store.Range) {
 func (in *receiver) pendingAck() forwardack.Batch {
 	t := in.t
 	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits}
-	a.LateAcks, a.TellsMissed = in.lateAcks, t.b.node.Enabled(peer.FeatureMissedQueues)
+	a.TellsMissed = t.b.node.Enabled(peer.FeatureMissedQueues)
 	for _, msg := range t.misses.here {
 		a.Missed = append(a.Missed, in.numbers[msg])
 	}

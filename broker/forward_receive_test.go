@@ -1,8 +1,7 @@
 package broker
 
 import (
-	"encoding/binary"
-	"io"
+	"errors"
 	"testing"
 	"time"
 
@@ -33,24 +32,30 @@ func TestForwarded_RepeatsWaitForDecisions(t *testing.T) {
 		t.Fatal(err)
 	}
 	header := amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{DeliveryMode: 2})
+	errAnswered := errors.New("the answer is complete")
 	// refused sends a message and returns the number of nacks in the reply.
-	refused := func(number uint64, flags byte) uint16 {
+	refused := func(number uint64, flags byte) (nacks int) {
 		t.Helper()
 		f := new(forwarder)
-		f.append(number, flags, []uint64{nodes[0].vhost("/").queue("q").id}, env, header, []byte("m"))
+		f.append(number, flags|forwardwire.Ordinary, []uint64{nodes[0].vhost("/").queue("q").id}, env, header, []byte("m"))
 		if _, err := conn.Write(f.chunks[0].bytes); err != nil {
 			t.Fatal(err)
 		}
 		_ = conn.SetReadDeadline(time.Now().Add(testTimeout))
-		answer := make([]byte, 10)
-		if _, err := io.ReadFull(conn, answer); err != nil {
+		err := forwardwire.ReadAcks(conn, func(kind uint16, _ uint64, list []byte) error {
+			switch kind {
+			case forwardwire.AckUnknown:
+				nacks++
+			case forwardwire.AckUpTo:
+				nacks += len(list) / 8
+				return errAnswered
+			}
+			return nil
+		})
+		if !errors.Is(err, errAnswered) {
 			t.Fatal(err)
 		}
-		n := binary.BigEndian.Uint16(answer[8:])
-		if _, err := io.CopyN(io.Discard, conn, 8*int64(n)); err != nil {
-			t.Fatal(err)
-		}
-		return n
+		return nacks
 	}
 	if refused(1, 0) != 0 || refused(2, forwardwire.Resent) != 0 {
 		t.Error("a message is refused")

@@ -373,8 +373,13 @@ func (f *forwarder) split(one []byte, number uint64, who *ackRange) (l rerouted,
 		flags |= forwardwire.Resent
 	}
 	if flags&forwardwire.Timed != 0 {
-		published := forwardwire.PublishTime(one[:forwardwire.Head+8*n])
-		keptStamps, l.waited = append(keptStamps, uint64(published)), forwardwire.WaitedFor(f.b.uptime()-published)
+		at := forwardwire.TimeOf(one[:forwardwire.Head+8*n])
+		keptStamps = append(keptStamps, uint64(at))
+		if flags&forwardwire.Ordinary == 0 {
+			l.waitUntil(at)
+		} else {
+			l.waited = forwardwire.WaitedFor(f.b.uptime() - at)
+		}
 	}
 	if len(kept) > 0 {
 		at := f.append(number, flags, append(kept, keptStamps...), payload)

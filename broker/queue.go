@@ -278,7 +278,7 @@ func (q *localQueue) enqueueChain(t *batch, first int32) {
 	if q.leader == nil && q.replicated.Load() { // it was declared a moment ago, and its replicas count as in sync
 		q.startLeader(t)
 	}
-	q.publishing = true
+	q.publishing, t.transferFull = true, false
 	size := 0
 	storeAhead := q.headers == nil && q.delays == nil // otherwise the queue may edit or drop a message first
 	for i := first; i >= 0; i = t.links[i].next {
@@ -304,6 +304,10 @@ func (q *localQueue) enqueueChain(t *batch, first int32) {
 // publishOne enqueues m, or passes it straight to a waiting consumer. REQUIRES mu.
 func (q *localQueue) publishOne(t *batch, m *batchMessage) {
 	m.routed = true
+	if m.transferred && t.transferFull {
+		m.refused = true
+		return
+	}
 	if q.delays != nil {
 		q.publishDelayed(t, m)
 		return
@@ -341,7 +345,7 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	if !as.Persistent && m.pos != 0 && !m.pos.Transient() && q.leader == nil && (!q.durable || as.Key == store.Key{}) {
 		as.Pos = t.transientCopy(m)
 	}
-	as.Waited, as.Admitted, as.HasPriority = m.waited, t.checked, message.HasPriority(m.header)
+	as.Waited, as.Admitted, as.HasPriority, as.Transferred = m.waited, t.checked, message.HasPriority(m.header), m.transferred
 	if m.ttl == 0 && amqp10.Expired(m.header, t.now) { // overdue, because a TTL of 0 would still reach a free consumer
 		as.TTL, as.Waited = 1, 2
 	}
@@ -360,6 +364,7 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	}
 	if outcome != queue.Accepted {
 		m.refused = true
+		t.transferFull = t.transferFull || m.transferred
 		t.tellFull(q, m)
 	}
 	m.logged = m.logged || len(t.fx.Persist) > logged
@@ -477,13 +482,15 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 	return done
 }
 
-// withhold takes ready messages away from consumers for a transfer (see queue.Withhold), and returns
-// the picks that were still ready. A pick that may have been transferred before is flagged as
+// withhold takes messages away from consumers for a transfer (see queue.Withhold), and returns the picks that were still
+// available, together with the undecided ones, which are not withheld. A pick that may have been transferred before is flagged as
 // redelivered.
 func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
-	seqs := make([]uint64, len(picks))
+	seqs := make([]uint64, 0, len(picks))
 	for i := range picks {
-		seqs[i] = picks[i].Seq
+		if !picks[i].undecided {
+			seqs = append(seqs, picks[i].Seq)
+		}
 	}
 	taken = picks[:0]
 	q.lockFor(toTouch)
@@ -494,11 +501,16 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	q.core.Touch(t.now) // counts as use for x-expires, like basic.get
 	seqs = q.core.Withhold(t.now, seqs)
 	for _, p := range picks {
+		if p.undecided {
+			taken = append(taken, p)
+			continue
+		}
 		if len(seqs) == 0 || seqs[0] != p.Seq {
 			t.released = append(t.released, p.Pos)
 			continue
 		}
 		seqs = seqs[1:]
+		p.Due = q.core.Due(p.Seq) // a consumer may have returned the message for a retry since it was picked
 		p.resent = q.sentBefore(p.Seq, p.redelivered() || p.Seq < q.deliveredBefore)
 		q.core.Depart(p.Seq)
 		taken = append(taken, p)
@@ -590,14 +602,14 @@ func (q *localQueue) configure(t *batch) (overflows bool) {
 	return overflows
 }
 
-// extent returns the next sequence number and the current number of messages that do not wait.
+// extent returns the next sequence number and the current number of messages in any state.
 func (q *localQueue) extent() (next uint64, messages int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.gone {
 		return 1, 0
 	}
-	return q.core.NextSeq(), int64(q.core.Ready() + q.core.Unacked())
+	return q.core.NextSeq(), int64(q.core.Ready() + q.core.Unacked() + q.core.Waiting())
 }
 
 // counters returns the number of ready messages and of consumers.

@@ -136,20 +136,19 @@ func TestHeaders_InvalidValuesThatAreStoredOrImported(t *testing.T) {
 	k.bye()
 }
 
-// A transfer passes over waiting messages. What it moves is only grouped, also on another node.
+// What a transfer moves is only grouped, also on another node. It passes over a message that a client holds.
 func TestHeaders_MeanNothingInATransfer(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
-	k.durable(1, "from", fields("x-delayed-retry-min", hour))
+	k.durable(1, "from", nil)
 	there.durable(1, "q", fields("x-delayed-delivery", true, "x-message-deduplication", true, "x-prepared-messages", true, "x-group-by", "g"))
 	headers := [][]any{{}, {"x-delay", hour}, {handling.DefaultKeyHeader, "k"}, {handling.DefaultKeyHeader, "k"}, {handling.PrepareHeader, "id"}, {"x-commit", 1}}
 	k.burst("from", interval(0, 6), func(i int) *amqp.PropertyList { return withHeaders(append(headers[i], "g", "a")...) })
 	first, _ := k.get(1, "from", false)
-	k.send(1, &amqp.BasicReject{DeliveryTag: first.DeliveryTag, Requeue: true})
-	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
 	m := &transferRig{Broker: nodes[0], t: t, k: k, a: agentOf(t, nodes[0], "guest")}
 	m.run(toQueue("q"))
+	k.send(1, &amqp.BasicReject{DeliveryTag: first.DeliveryTag, Requeue: true})
 	if n := call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "from"}).MessageCount; n != 1 {
 		t.Errorf("%d messages were left behind", n)
 	}

@@ -23,7 +23,8 @@ type traceHost struct{ b *Broker }
 func (traceHost) Compile(conditions []byte) func(trace.Message) bool {
 	var f MessageFilter
 	err := json.Unmarshal(conditions, &f)
-	match, invalid := f.compile(browse.Numbering{}, 0)
+	anyQueue := func(string) bool { return true } // a trace runs under the lock of a queue, and so cannot ask another
+	match, invalid := f.compile(browse.Numbering{}, anyQueue, 0)
 	return func(m trace.Message) bool {
 		return err == nil && invalid == nil && match.content.Matches(m.Envelope, m.Header, m.Body)
 	}

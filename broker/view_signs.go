@@ -49,18 +49,42 @@ const expiryLookahead = 64
 // consumer, so its messages are no backlog. A work queue can have the same settings, but has had consumers. The counts begin
 // anew with each leader, so mayDelay has what the cluster remembers of earlier consumers. REQUIRES mu.
 func (q *localQueue) onlyDelays() bool {
-	if !q.mayDelay || q.core.Consumers() > 0 || q.turnover.Left != 0 {
-		return false
-	}
-	s := q.core.Stats()
-	isPolled := s.GotNothing > 0 && s.Got+s.GotNoAck > 0
-	if isPolled || s.Unacked > 0 || s.Delivered+s.DeliveredNoAck > 0 {
+	if !q.mayDelay || q.showsConsumer() || q.core.Unacked() > 0 {
 		return false
 	}
 	for first := range q.core.Peek() {
 		return first.Expiry != 0
 	}
 	return false
+}
+
+// showsConsumer reports whether the queue has had a consumer under this leader, or a client that polls it. REQUIRES mu.
+func (q *localQueue) showsConsumer() bool {
+	if q.core.Consumers() > 0 || q.turnover.Left != 0 {
+		return true
+	}
+	s := q.core.Stats()
+	isPolled := s.GotNothing > 0 && s.Got+s.GotNoAck > 0
+	return isPolled || s.Delivered+s.DeliveredNoAck > 0
+}
+
+// hadConsumer implements xdeath.HadConsumer. For a queue that another node leads, it goes by what the cluster has recorded.
+// No queue may be locked.
+func (v *vhost) hadConsumer(name string) bool {
+	r := v.declaredQueue(name)
+	if r == nil {
+		return false
+	}
+	if r.consumed.Load() || v.b.state.View().WasAttended(r.id) {
+		return true
+	}
+	q := r.here()
+	if q == nil {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return !q.gone && q.showsConsumer()
 }
 
 // viewExpiries fills in HeadExpiry and BlockedExpiry. REQUIRES mu.

@@ -45,6 +45,13 @@ var filterInputs = func() (all []input) {
 	return all
 }()
 
+// transferFilterInputs describes the filter of a transfer, which can take only the messages in these states.
+var transferFilterInputs = append(slices.Clone(filterInputs),
+	input{name: "state", kind: "string", doc: "Only messages in this state", choices: []string{"ready", "delayed"}})
+
+// transferStates has the names of those states.
+var transferStates = map[broker.MessageState]string{broker.ReadyState: "ready", broker.DelayedState: "delayed"}
+
 const (
 	// maxPatternBytes is the maximum length of a routing key.
 	maxPatternBytes = 255
@@ -208,11 +215,11 @@ func showHeaders(f *broker.MessageFilter) value {
 
 // filterObject returns a filter in the form that body.filter reads.
 func filterObject(f *broker.MessageFilter) object {
-	o := make(object, 0, len(filterFields))
+	o := make(object, 0, len(filterFields)+1)
 	for _, field := range filterFields {
 		o = append(o, m(field.name, field.show(f)))
 	}
-	return o
+	return append(o, m("state", shape.StringOrMissing(transferStates[f.State])))
 }
 
 // setHeaders parses "name" and "name=value".
@@ -233,8 +240,8 @@ func setHeaders(f *broker.MessageFilter, texts []string) error {
 	return nil
 }
 
-// filter parses the conditions in the query. Empty values, which HTML forms send, are ignored. That
-// includes an empty exchange: the default exchange is written amq.default.
+// filter parses the conditions in the query. Empty values, which HTML forms and the commands of earlier releases send, are ignored.
+// That includes an empty exchange: the default exchange is written amq.default. No request that changes messages has such a query.
 func (c *call) filter() (f broker.MessageFilter, err error) {
 	for _, field := range filterFields {
 		texts := slices.DeleteFunc(slices.Clone(c.queries()[field.name]), func(text string) bool { return text == "" })
@@ -248,7 +255,7 @@ func (c *call) filter() (f broker.MessageFilter, err error) {
 	return f, nil
 }
 
-// filter parses the body's "filter" object. Unknown keys are rejected, because ignoring one would
+// filter parses the body's "filter" object. Unknown keys and conditions without a value are rejected, because ignoring one would
 // select more messages than intended.
 func (b body) filter() (f broker.MessageFilter, err error) {
 	if !b.has("filter") {
@@ -258,24 +265,56 @@ func (b body) filter() (f broker.MessageFilter, err error) {
 	if json.Unmarshal(b["filter"], &given) != nil {
 		return f, badRequest("filter is not an object")
 	}
-	if err := given.onlyKnows(filterInputs); err != nil {
+	if err := given.onlyKnows(transferFilterInputs); err != nil {
 		return f, err
 	}
 	for _, field := range filterFields {
+		if _, isNamed := given[field.name]; !isNamed {
+			continue
+		}
 		texts, err := given.texts(field.name)
 		if err != nil {
 			return f, err
 		}
-		// An empty list of positions chooses no message, so setPositions must see it and refuse it.
-		_, isNamed := given[field.name]
-		if len(texts) == 0 && (!isNamed || field.name != "position") {
-			continue
+		if len(texts) == 0 {
+			return f, errNoValue(field.name)
 		}
 		if err := field.set(&f, texts); err != nil {
 			return f, err
 		}
 	}
-	return f, nil
+	f.State, err = given.transferState()
+	return f, err
+}
+
+// transferState parses the "state" of a transfer's filter.
+func (b body) transferState() (broker.MessageState, error) {
+	if _, isNamed := b["state"]; !isNamed {
+		return broker.AnyState, nil
+	}
+	text, err := b.text("state", "")
+	if err != nil {
+		return broker.AnyState, err
+	}
+	state := browseStates[text]
+	if transferStates[state] == "" {
+		return state, badRequest("Invalid value for state: %s. Use ready or delayed.", b["state"])
+	}
+	return state, nil
+}
+
+// refuseNull fails if one of the keys is given as null. That is what an unset variable in a script becomes.
+func (b body) refuseNull(keys ...string) error {
+	for _, key := range keys {
+		if _, isNamed := b[key]; isNamed && !b.has(key) {
+			return errNoValue(key)
+		}
+	}
+	return nil
+}
+
+func errNoValue(condition string) error {
+	return badRequest("%s has no value and would match every message; give a value, or leave it out", condition)
 }
 
 // onlyKnows rejects any key that is not in inputs.

@@ -78,7 +78,7 @@ func TestOpenAPI_Schemas(t *testing.T) {
 	}
 	body := transfer.RequestBody.Content["application/json"].Schema
 	if body.Type != "object" || len(body.Required) != 1 || len(body.Properties["action"].Enum) != 4 || *body.AdditionalProperties ||
-		len(body.Properties["destination"].Properties) != 3 || len(body.Properties["filter"].Properties) != len(filterFields) {
+		len(body.Properties["destination"].Properties) != 3 || len(body.Properties["filter"].Properties) != len(transferFilterInputs) {
 		t.Errorf("a transfer is %+v", body)
 	}
 	routes := map[string]bool{}

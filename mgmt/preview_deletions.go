@@ -6,7 +6,7 @@ import (
 )
 
 // The deletion of a queue, an exchange or a binding can cut the dead-letter route of another queue. These previews name
-// the queues whose present messages are then at risk. They do not count what the deleted object itself holds.
+// those queues, even if they are empty now, as a queue is whose consumers keep up. They do not count what the deleted object itself holds.
 
 // previewQueueDeletion handles POST /api/preview/queues/{vhost}/{queue}/deletion.
 func previewQueueDeletion(c *call) error {
@@ -57,5 +57,5 @@ func (c *call) previewDeletion(command meta.Command) error {
 	if err != nil {
 		return err
 	}
-	return c.previewChange(preview.Change{Trial: trial, Vhosts: []string{c.path("vhost")}, Deletes: true, OnlyHeld: true})
+	return c.previewChange(preview.Change{Trial: trial, Vhosts: []string{c.path("vhost")}, Deletes: true})
 }

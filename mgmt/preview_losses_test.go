@@ -71,11 +71,11 @@ func TestPreview_DeletionBehindASharedDeadLetterExchange(t *testing.T) {
 	n.want(201, "", "POST", "/api/bindings/%2F/e/dlx/q/work.dead", `{"routing_key":"work"}`)
 	n.want(201, "", "POST", "/api/bindings/%2F/e/dlx/q/empty.dead", `{"routing_key":"empty"}`)
 	const deletion, unbinding = "/queues/%2F/work.dead/deletion", "/bindings/%2F/e/dlx/q/work.dead/work/deletion"
-	n.wantSaid(deletion, "")
-
-	n.publish("work", "m", "true")
 	const warning = "work may drop messages that are rejected or expire. " +
 		"The dead-letter exchange “dlx” routes each by its own routing key or headers, and drops those that match no other queue."
+	n.wantSaid(deletion, "", warning) // an empty queue needs the keys that can reach it
+
+	n.publish("work", "m", "true")
 	n.wantSaid(deletion, "", warning)
 	n.wantSaid(unbinding, "", warning)
 	n.wantSaid("/queues/%2F/spare/deletion", "")
@@ -132,8 +132,8 @@ func TestPreview_Transfer(t *testing.T) {
 	for i, c := range []struct{ declaration, want string }{
 		{`"durable":true,"arguments":{"x-max-length":3}`, ""},
 		{`"durable":true,"arguments":{"x-max-length":1,"x-overflow":"reject-publish"}`, ""},
-		{`"durable":true,"arguments":{"x-max-length":1}`, "holds at most 1 message, so it would drop up to 2 of its oldest."},
-		{`"durable":true,"arguments":{"x-max-length-bytes":2}`, "holds at most 2 bytes, so it would drop its oldest messages."},
+		{`"durable":true,"arguments":{"x-max-length":1}`, ""},
+		{`"durable":true,"arguments":{"x-max-length-bytes":2}`, ""},
 		{`"durable":true,"arguments":{"x-expires":60000}`, "will be deleted with all its messages once it is unused for 1m."},
 		{`"durable":true,"arguments":{"x-message-ttl":5000,"x-dead-letter-exchange":"x"}`,
 			"will drop the messages that are not consumed within 5s. The dead-letter exchange “x” does not exist."},

@@ -80,8 +80,8 @@ var (
 	transferInputs = []input{
 		{name: "action", kind: "string", doc: "What to do with the messages", choices: []string{"move", "copy", "redrive", "delete"}, required: true},
 		{name: "destination", kind: "object", doc: "The destination; not used by a redrive or a deletion", members: destinationInputs},
-		{name: "redrive_to", kind: "string", doc: "Redrive to the queue that gave the message up, or to the exchange through which it had reached that queue", choices: []string{"exchange", "queue"}},
-		{name: "filter", kind: "object", doc: "Which messages to transfer; default: all", members: filterInputs},
+		{name: "redrive_to", kind: "string", doc: "Redrive to the queue that gave the message up (the default), or to the exchange through which it had reached that queue", choices: []string{"queue", "exchange"}},
+		{name: "filter", kind: "object", doc: "Which messages to transfer; default: all", members: transferFilterInputs},
 		{name: "rate", kind: "integer", doc: "Maximum messages per second; default: unlimited"},
 		{name: "limit", kind: "integer", doc: "Maximum number of messages; default: all"},
 		{name: "last_position", kind: "integer", doc: "Spare the messages after this position, which a preview returns"},
@@ -134,6 +134,13 @@ func (b body) transfer() (ask broker.TransferRequest, err error) {
 		return ask, err
 	}
 	ask.Action = broker.TransferAction(action)
+	conditions := []string{"filter", "last_position"}
+	if ask.Action == broker.TransferDelete { // otherwise a null limit, as a transfer shows it, loses nothing
+		conditions = append(conditions, "limit")
+	}
+	if err := b.refuseNull(conditions...); err != nil {
+		return ask, err
+	}
 	if err := b.destination(&ask); err != nil {
 		return ask, err
 	}
@@ -143,7 +150,7 @@ func (b body) transfer() (ask broker.TransferRequest, err error) {
 	case to != "" && to != "exchange" && to != "queue":
 		return ask, badRequest("Invalid value for redrive_to: %s. Use exchange or queue.", to)
 	default:
-		ask.RedriveToQueue = to == "queue"
+		ask.RedriveToQueue = to == "queue" || (to == "" && ask.Action == broker.TransferRedrive)
 	}
 	rate, err := b.integer("rate", 0)
 	if err != nil {
@@ -164,7 +171,7 @@ func (b body) transfer() (ask broker.TransferRequest, err error) {
 	}
 	ask.LastPosition = uint64(last)
 	if ask.Action == broker.TransferDelete && !b.has("filter") {
-		return ask, badRequest("a deletion needs a filter; {} deletes all ready messages")
+		return ask, badRequest("a deletion needs a filter; {} deletes all ready and delayed messages")
 	}
 	ask.MaxRate = int(min(rate, maxTransferRate))
 	ask.Filter, err = b.filter()

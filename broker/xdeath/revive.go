@@ -10,13 +10,20 @@ import (
 // ErrNone is returned by Revive if x-death does not identify a source queue and routing key.
 var ErrNone = errors.New("its x-death header does not name a source queue")
 
+// ErrOnlyExpired is returned by Revive if a message has only expired, in several queues that never had a consumer. Any of them may be
+// the queue that the message was meant for, or a delay queue before that, or a dead-letter queue after it.
+var ErrOnlyExpired = errors.New("it has expired in several queues, of which none has had a consumer, so its origin is not known")
+
+// HadConsumer reports whether the queue with a name has or had a consumer.
+type HadConsumer func(queue string) bool
+
 // Redriven is the header to which Revive moves the old x-death.
 const Redriven = "x-redriven"
 
 // Revive returns the event in which a queue gave a message up, and the message's content header without x-death,
 // x-first-death-* and x-last-death-*. This resets retry counts and cycle detection. The old x-death is
 // kept in the Redriven header.
-func Revive(header []byte) (origin Death, revived []byte, err error) {
+func Revive(header []byte, hadConsumer HadConsumer) (origin Death, revived []byte, err error) {
 	headers, _, err := parse(header)
 	if err != nil {
 		return origin, nil, err
@@ -26,7 +33,10 @@ func Revive(header []byte) (origin Death, revived []byte, err error) {
 	if len(ds) == 0 {
 		return origin, nil, ErrNone
 	}
-	entry := ds.givingUp()
+	entry, isKnown := ds.givingUp(hadConsumer)
+	if !isKnown {
+		return origin, nil, ErrOnlyExpired
+	}
 	origin = Death{Queue: text(entry, "queue"), Exchange: text(entry, "exchange")}
 	keys, _ := entry.Get("routing-keys")
 	list, _ := keys.Array()
@@ -43,22 +53,24 @@ func Revive(header []byte) (origin Death, revived []byte, err error) {
 
 // Cause returns why a message was given up, and by which queue, from its encoded headers. That queue is the one to which a redrive
 // returns the message. Both results are empty if the message was never dead-lettered.
-func Cause(headers []byte) (reason, queue string) {
+func Cause(headers []byte, hadConsumer HadConsumer) (reason, queue string) {
 	v, _ := amqp.Lookup(headers, "x-death")
 	ds := Read(v.Value())
 	if len(ds) == 0 {
 		return "", ""
 	}
-	entry := ds.givingUp()
+	entry, _ := ds.givingUp(hadConsumer)
 	return text(entry, "reason"), text(entry, "queue")
 }
 
 // givingUp returns the entry of the queue that gave the message up. That is the first queue which dead-lettered the message,
 // because the later ones are dead-letter queues that pass it on. Delay queues are the exception. They let their messages
-// expire, so an expiry counts only if there is no other reason, and then the newest counts. If a consumer fails on the message
+// expire, so an expiry counts only if there is no other reason. If a consumer fails on the message
 // right after a delay, that consumer's queue is a further attempt, and takes the place of the earlier queue.
-// REQUIRES: ds is not empty.
-func (ds Deaths) givingUp() amqp.Table {
+//
+// Several expiries alone do not tell a work queue from a delay queue or a dead-letter queue with a TTL, so the newest queue that has
+// had a consumer counts. If there is none, the result is the newest entry, and isKnown is false. REQUIRES: ds is not empty.
+func (ds Deaths) givingUp(hadConsumer HadConsumer) (entry amqp.Table, isKnown bool) {
 	chosen, isFound, wasDelayed := ds[0], false, false
 	for _, entry := range slices.Backward(ds) { // the oldest comes first
 		reason := text(entry, "reason")
@@ -68,5 +80,13 @@ func (ds Deaths) givingUp() amqp.Table {
 			chosen, isFound = entry, true
 		}
 	}
-	return chosen
+	if isFound || len(ds) == 1 {
+		return chosen, true
+	}
+	for _, entry := range ds {
+		if hadConsumer(text(entry, "queue")) {
+			return entry, true
+		}
+	}
+	return chosen, false
 }

@@ -271,7 +271,7 @@ func TestRevive(t *testing.T) {
 	if !seen.Cycle("q", expired) {
 		t.Fatal("no cycle is detected")
 	}
-	first, header, err := Revive(amqp.AppendHeaderPayload(nil, 5, &list))
+	first, header, err := Revive(amqp.AppendHeaderPayload(nil, 5, &list), everyQueue)
 	if err != nil || first.Queue != "q" || first.Exchange != "" || first.Key != "q" {
 		t.Fatalf("the chosen event is %+v, %v", first, err)
 	}
@@ -307,8 +307,25 @@ func TestRevive_PassesOverDelayQueues(t *testing.T) {
 			queue, reason, _ := strings.Cut(event, ":")
 			list, _ = deadLetter(t, Death{Reason: reason, Queue: queue, Exchange: "to-" + queue, Key: queue}, list, false)
 		}
-		got, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list))
+		got, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list), everyQueue)
 		if err != nil || got != (Death{Queue: want, Exchange: "to-" + want, Key: want}) {
+			t.Errorf("%s: %+v, %v", history, got, err)
+		}
+	}
+}
+
+func everyQueue(string) bool { return true }
+
+// Expiries alone do not tell the work queue from the delay queue before it, or from the dead-letter queue after it.
+func TestRevive_AfterExpiriesTakesTheQueueWithAConsumer(t *testing.T) {
+	onlyWork := func(queue string) bool { return queue == "work" }
+	for history, want := range map[string]string{"work dead": "work", "delay work dead": "work", "idle": "idle", "delay idle": ""} {
+		var list amqp.PropertyList
+		for queue := range strings.FieldsSeq(history) {
+			list, _ = deadLetter(t, Death{Reason: "expired", Queue: queue, Key: queue}, list, false)
+		}
+		got, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list), onlyWork)
+		if got.Queue != want || errors.Is(err, ErrOnlyExpired) != (want == "") {
 			t.Errorf("%s: %+v, %v", history, got, err)
 		}
 	}
@@ -332,12 +349,12 @@ func TestRevive_ForgedHeader(t *testing.T) {
 		"another queue": {{Key: "x-death", Value: entry(keys())}, {Key: "x-first-death-queue", Value: amqp.LongStr("z")}},
 	} {
 		list := amqp.PropertyList{Headers: headers}
-		if _, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list)); !errors.Is(err, ErrNone) {
+		if _, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list), everyQueue); !errors.Is(err, ErrNone) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
 	list := amqp.PropertyList{Headers: amqp.Table{{Key: "x-death", Value: entry(queueField, keys(amqp.Long(5)))}}}
-	if first, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list)); err != nil || first.Queue != "q" || first.Key != "" {
+	if first, _, err := Revive(amqp.AppendHeaderPayload(nil, 0, &list), everyQueue); err != nil || first.Queue != "q" || first.Key != "" {
 		t.Errorf("a key that is not a string: %+v %v", first, err)
 	}
 }

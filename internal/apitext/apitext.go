@@ -16,6 +16,3 @@ const BackupNodeDown = "messages on a node that is down cannot be read"
 
 // Closed is part of the reason why a closed cluster refuses a client or a request, and fails the check is-in-service.
 const Closed = "the cluster is closed to clients"
-
-// HoldsAtMost is in each warning of a transfer's preview that concerns the length limit of a destination.
-const HoldsAtMost = "holds at most"

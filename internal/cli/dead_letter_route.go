@@ -12,7 +12,7 @@ import (
 // withoutPreview has the answers of a broker that lacks the preview of a deletion, or does not show it to the user.
 var withoutPreview = []int{http.StatusBadRequest, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed}
 
-// cutRoutes returns the node's warnings about queues with messages that lose their dead-letter route if an object is
+// cutRoutes returns the node's warnings about queues that lose their dead-letter route if an object is
 // deleted, and about the federation links that then end. route is the object's path in the API.
 func (c *call) cutRoutes(route string) []string {
 	var preview struct{ Warnings []string }

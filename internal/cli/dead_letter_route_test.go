@@ -26,15 +26,25 @@ func TestDeletions_AskBeforeCuttingADeadLetterRoute(t *testing.T) {
 	user := n.as("management")
 	n.withDeadLetterRoute("")
 	for _, cut := range routeCuts {
-		if r := user.ok(append(cut, "--dry-run")...); strings.Contains(r.out, "source") {
-			t.Errorf("%q warns of an empty queue:\n%s", cut, r.out)
-		}
-	}
-	n.ok("publish", "source", "x")
-	for _, cut := range routeCuts {
 		contains(t, user.fails("add --yes", cut...).errOut, "source will drop messages")
 	}
 	user.ok("queue", "delete", "dead", "--yes")
+}
+
+// Two empty queues share a dead-letter exchange, in which each has its own key.
+func TestDeletions_AskOnlyAboutTheKeysOfEmptyQueues(t *testing.T) {
+	n := startNode(t)
+	n.ok("exchange", "declare", "dlx", "--type", "direct")
+	for _, name := range []string{"mail", "bills", "retired"} {
+		n.ok("queue", "declare", name+".dead")
+		n.api(http.MethodPost, "/api/bindings/%2F/e/dlx/q/"+name+".dead", object{"routing_key": name}, nil)
+	}
+	n.queueWith("mail", object{"x-dead-letter-exchange": "dlx"}, "")
+	n.queueWith("bills", object{"x-dead-letter-exchange": "dlx"}, "")
+	n.ok("queue", "delete", "retired.dead")
+	if said := n.fails("add --yes", "queue", "delete", "mail.dead").errOut; strings.Contains(said, "bills") {
+		t.Errorf("it warns of a queue that keeps its route:\n%s", said)
+	}
 }
 
 // A node of 0.8.0 lacks the routes of these previews.

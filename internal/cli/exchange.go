@@ -193,7 +193,7 @@ func exchangeDeleteCommand() *cobra.Command {
 		Use:   "delete EXCHANGE",
 		Short: "Delete an exchange with its bindings",
 		Long: "Delete an exchange. Its queues and their messages stay. If it has bindings, the command asks.\n" +
-			"It also asks if a queue with messages would lose its dead-letter route.",
+			"It also asks if a queue would lose its dead-letter route.",
 		Example: `  amqpd exchange delete events
   amqpd exchange delete events --dry-run     # only print what would be lost`,
 	}), connected(k.deleteExchange))

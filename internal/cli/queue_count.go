@@ -65,9 +65,6 @@ func (n *queueCount) run(c *call, args []string) error {
 		return err
 	}
 	events, err := c.node.Open(c.ctx, path("queues", c.vhost, q.Name, "counts")+"?"+query.Encode())
-	if lacksRoute(err) {
-		return fmt.Errorf("counting needs amqpd 0.9.0 or later, on the node that you ask and on the node of the queue %q", q.Name)
-	}
 	if err != nil {
 		return err
 	}

@@ -82,7 +82,7 @@ func queueDeleteCommand() *cobra.Command {
 		Use:   "delete QUEUE",
 		Short: "Delete a queue with its messages",
 		Long: "Delete a queue with its messages and bindings. If it has messages or consumers, the command asks.\n" +
-			"It also asks if a queue with messages would lose its dead-letter route.",
+			"It also asks if another queue would lose its dead-letter route.",
 		Example: `  amqpd queue delete archive
   amqpd queue delete archive --dry-run     # only print what would be lost
   amqpd queue delete archive --yes         # in a script`,

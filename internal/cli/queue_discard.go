@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +15,7 @@ func queueDiscardCommand() *cobra.Command {
 	return m.command("delete", &cobra.Command{
 		Use:   "discard QUEUE",
 		Short: "Delete the messages of a queue that match conditions",
-		Long: "Delete the ready messages that match all conditions, oldest first. They are not dead-lettered.\n" +
+		Long: "Delete the messages that match all conditions, also delayed ones. They are not dead-lettered.\n" +
 			"The command counts the matches and asks first. It deletes neither more nor newer messages than it\n" +
 			"has counted. To keep a copy, first run amqpd queue peek --all --json with the same conditions.",
 		Example: `  amqpd queue discard orders.dead --reason expired --source orders --dry-run
@@ -33,9 +34,6 @@ func (m *queueMove) discard(c *call, args []string) error {
 	}
 	var preview transferPreview
 	err = c.do(http.MethodPost, path("preview", "queues", c.vhost, source.Name, "transfers"), request, &preview)
-	if lacksRoute(err) {
-		return errOldLeader(source.Name, "delete by conditions")
-	}
 	if err != nil {
 		return err
 	}
@@ -45,7 +43,7 @@ func (m *queueMove) discard(c *call, args []string) error {
 		preview: preview.object(source.Name, request),
 	}
 	if preview.Messages == 0 {
-		p.effects = append(p.effects, fmt.Sprintf("No ready message of the queue %q was found to match.", source.Name))
+		p.effects = append(p.effects, fmt.Sprintf("No message of the queue %q that can be deleted was found to match.", source.Name))
 	} else {
 		p.losses = []string{fmt.Sprintf("%s of the queue %q will be deleted, and not dead-lettered.", amount, source.Name)}
 	}
@@ -65,6 +63,9 @@ func (m *queueMove) discard(c *call, args []string) error {
 	}
 	if preview.Unexamined > 0 {
 		return fmt.Errorf("there was no time to examine the last %s; repeat the command", terminal.Counted(preview.Unexamined, "message"))
+	}
+	if preview.Failing > t.Failed { // the transfer has ended with the last message that it could delete
+		return fmt.Errorf("%s matched, but could not be deleted. %s", terminal.Counted(preview.Failing, "message"), strings.Join(preview.Notes, " "))
 	}
 	return c.checkNoneStayed(t)
 }

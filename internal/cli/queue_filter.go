@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"fmt"
 	"net/url"
 
 	"github.com/spf13/cobra"
@@ -23,11 +22,8 @@ func (f *messageFilter) addFlags(cmd *cobra.Command) {
 }
 
 func (f *messageFilter) isSet() bool {
-	return len(f.headers) > 0 || f.routingKey != "" || f.body != "" || f.isNew()
+	return len(f.headers) > 0 || f.routingKey != "" || f.body != "" || f.reason != "" || f.source != "" || f.selector != ""
 }
-
-// isNew reports whether the filter has a condition that nodes before 0.9.0 refuse.
-func (f *messageFilter) isNew() bool { return f.reason != "" || f.source != "" || f.selector != "" }
 
 // conditions returns the filter by the names of the API. An empty flag is refused, because an unset variable in a
 // script must not select every message.
@@ -55,9 +51,4 @@ func (f *messageFilter) conditions(cmd *cobra.Command) (url.Values, error) {
 		}
 	}
 	return conditions, nil
-}
-
-// errOldLeader is the error for something that the node which leads a queue cannot do yet.
-func errOldLeader(queue, what string) error {
-	return fmt.Errorf("the node of the queue %q runs a release before 0.9.0, which cannot %s; nothing was changed", queue, what)
 }

@@ -26,7 +26,7 @@ var queueOrders = []string{"name", "messages", "consumers"}
 
 // queueListColumns are the fields that the table needs. All fields of 10,000 queues would be 20 MB.
 const queueListColumns = "name,vhost,type,state,unavailable,policy,copies,consumers,messages,messages_ready,messages_unacknowledged," +
-	"messages_dlx,message_stats.publish_details.rate,message_stats.deliver_get_details.rate"
+	"messages_delayed,messages_prepared,messages_dlx,message_stats.publish_details.rate,message_stats.deliver_get_details.rate"
 
 func queueListCommand() *cobra.Command {
 	var l queueList
@@ -34,6 +34,7 @@ func queueListCommand() *cobra.Command {
 		Use:   "list [TEXT]",
 		Short: "List queues, with their messages, consumers and replicas",
 		Long: "List the queues of a virtual host, or only those whose names contain TEXT.\n" +
+			"WAITING appears if messages are delayed, wait for a retry or are prepared.\n" +
 			"REPLICAS includes the leader; 2/3 means that two of three are running and in sync.",
 		Example: `  amqpd queue list
   amqpd queue list orders              # those with "orders" in their names
@@ -179,7 +180,14 @@ func (l *queueList) print(c *call, list []*queue) {
 	if l.allVhosts {
 		first = 0
 	}
-	table := terminal.NewTable([]string{"VHOST", "NAME", "TYPE", "STATE", ">READY", ">UNACKED", ">CONSUMERS", ">IN", ">OUT", ">REPLICAS", "POLICY"}[first:]...)
+	showsWaiting := slices.ContainsFunc(list, func(q *queue) bool { return q.Delayed+q.Prepared > 0 })
+	columns := func(before []string, waiting string, after ...string) []string {
+		if showsWaiting {
+			before = append(before, waiting)
+		}
+		return append(before[first:], after...)
+	}
+	table := terminal.NewTable(columns([]string{"VHOST", "NAME", "TYPE", "STATE", ">READY", ">UNACKED"}, ">WAITING", ">CONSUMERS", ">IN", ">OUT", ">REPLICAS", "POLICY")...)
 	for _, q := range list {
 		inSync, all := q.replicas()
 		replicas := fmt.Sprint(all)
@@ -187,10 +195,12 @@ func (l *queueList) print(c *call, list []*queue) {
 			replicas = fmt.Sprintf("%d/%d", inSync, all)
 		}
 		in, out := q.MessageStats.Publish.String(), q.MessageStats.Deliver.String()
+		waiting := terminal.Number(q.Delayed + q.Prepared)
 		if q.Messages == nil {
-			in, out = "?", "?"
+			in, out, waiting = "?", "?", "?"
 		}
-		table.Add([]string{q.Vhost, q.Name, q.Type, q.State, formatCount(q.Ready), formatCount(q.Unacked), formatCount(q.Consumers), in, out, replicas, q.Policy}[first:]...)
+		before := []string{q.Vhost, q.Name, q.Type, q.State, formatCount(q.Ready), formatCount(q.Unacked)}
+		table.Add(columns(before, waiting, formatCount(q.Consumers), in, out, replicas, q.Policy)...)
 	}
 	table.Print(c.out)
 }

@@ -26,9 +26,8 @@ type queueMove struct {
 	consent
 	filter      messageFilter
 	count, rate int64
-	toQueue     bool
 
-	guard overflowGuard
+	toQueue, toExchange bool
 }
 
 func (m *queueMove) command(verb string, cmd *cobra.Command, run action) *cobra.Command {
@@ -44,7 +43,9 @@ func queueMoveCommand() *cobra.Command {
 		Use:   "move SOURCE DESTINATION",
 		Short: "Move messages from one queue to another",
 		Long: "Move the messages that are in the queue SOURCE now to the queue DESTINATION, oldest first.\n" +
-			"Create the destination first, with amqpd queue declare. The command asks first if the destination\ncould drop the messages.\n\n" +
+			"Delayed messages keep their due times. Create the destination first, with amqpd queue declare.\n" +
+			"The command asks first if the destination could drop the messages later, as with a TTL.\n\n" +
+			"A move pushes nothing out of a full destination. It waits while consumers make room, and ends if\nthey do not.\n\n" +
 			"Ctrl-C stops the move, and the same command continues it. A crash loses no message, but may leave\nsome in both queues.",
 		Example: `  amqpd queue move orders archive
   amqpd queue move orders archive --count 100
@@ -58,14 +59,14 @@ func queueRedriveCommand() *cobra.Command {
 		Use:   "redrive QUEUE",
 		Short: "Send dead letters back to where they came from",
 		Long: "Return each message of a dead-letter queue to the queue that gave it up, passing over queues that\n" +
-			"only delayed it. The message is published to the exchange through which it had reached that queue,\n" +
-			"so every queue that is bound there gets it again, unless you give --to-queue.\n\n" +
+			"only delayed it. No other queue gets the message, unless you give --to-exchange.\n\n" +
 			"--dry-run counts the messages, and names the queues that would get them.",
 		Example: `  amqpd queue redrive orders.dead
-  amqpd queue redrive orders.dead --to-queue --rate 100
+  amqpd queue redrive orders.dead --rate 100
   amqpd queue redrive orders.dead --reason expired --source orders`,
 	}
-	cmd.Flags().BoolVar(&m.toQueue, "to-queue", false, "put each message only into the queue that gave it up")
+	cmd.Flags().BoolVar(&m.toQueue, "to-queue", false, "put each message only into the queue that gave it up, which is the default")
+	cmd.Flags().BoolVar(&m.toExchange, "to-exchange", false, "publish each message to its exchange again, for every queue that is bound there")
 	return m.command("move", cmd, m.redrive)
 }
 
@@ -111,9 +112,15 @@ func (m *queueMove) move(c *call, args []string) error {
 }
 
 func (m *queueMove) redrive(c *call, args []string) error {
-	request := transferRequest{Action: "redrive", RedriveTo: "exchange"}
-	if m.toQueue {
-		request.RedriveTo = "queue"
+	if m.toQueue && m.toExchange {
+		return usageError("give either --to-queue or --to-exchange")
+	}
+	if c.cmd.Flags().Changed("to-queue") && !m.toQueue && !m.toExchange {
+		return usageError("instead of --to-queue=false, give --to-exchange")
+	}
+	request := transferRequest{Action: "redrive", RedriveTo: "queue"}
+	if m.toExchange {
+		request.RedriveTo = "exchange"
 	}
 	return m.run(c, args[0], nil, request)
 }
@@ -143,18 +150,14 @@ func (m *queueMove) run(c *call, name string, destination *queue, request transf
 	if destination != nil {
 		where = fmt.Sprintf("to %q", destination.Name)
 	}
-	p, preview, err := m.plan(c, source, destination, request)
+	p, err := m.plan(c, source, request)
 	if err != nil {
 		return err
 	}
 	if proceed, err := c.confirm(m.consent, p); !proceed {
 		return err
 	}
-	m.guard.watch(c, preview)
 	t, err := m.carryOut(c, name, request)
-	if overflow := m.guard.check(c); overflow != nil && t != nil {
-		return fmt.Errorf("%w. The move has ended after %s, and took no more from %q", overflow, terminal.Counted(t.Moved, "message"), name)
-	}
 	if err != nil {
 		return err
 	}
@@ -192,7 +195,7 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 	}
 	if earlier != nil {
 		c.say("The same transfer is under way already. Following it.")
-		if err := c.follow(interrupted, earlier, &m.guard); err != nil || request.Limit > 0 {
+		if err := c.follow(interrupted, earlier); err != nil || request.Limit > 0 {
 			return earlier, err
 		}
 	}
@@ -204,7 +207,7 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 	if err := c.do(http.MethodPost, path("queues", c.vhost, source, "transfers"), body, t); err != nil {
 		return nil, err
 	}
-	err = c.follow(interrupted, t, &m.guard)
+	err = c.follow(interrupted, t)
 	if earlier != nil {
 		t.Moved += earlier.Moved
 		t.Total += earlier.Moved
@@ -238,7 +241,7 @@ func (c *call) findTransfer(source string, request transferRequest) (*transfer, 
 }
 
 // follow shows the progress of a transfer until it has ended, and fails unless it is done.
-func (c *call) follow(interrupted context.Context, t *transfer, guard *overflowGuard) error {
+func (c *call) follow(interrupted context.Context, t *transfer) error {
 	verb, doing, participle := t.verbs()
 	bar := terminal.NewSteps(c.errOut, doing, "message")
 	stopped := ""
@@ -259,10 +262,8 @@ func (c *call) follow(interrupted context.Context, t *transfer, guard *overflowG
 			return false, nil
 		case interrupted.Err() != nil:
 			stopped = "it was interrupted"
-		case t.State == "paused" && t.Error != "": // the destination is full, and may stay so
+		case t.State == "paused" && t.Error != "": // the broker has given up waiting for the destination
 			stopped = t.Error
-		case guard.check(c) != nil:
-			stopped = "the destination is at its length limit"
 		default:
 			return false, nil
 		}
@@ -302,6 +303,6 @@ func (c *call) checkNoneStayed(t *transfer) error {
 	if err != nil || left == 0 {
 		return err
 	}
-	return fmt.Errorf("%s stayed in %q, because a transfer skips those that consumers hold and those that are delayed or prepared; stop the consumers or wait, and repeat the command",
+	return fmt.Errorf("%s stayed in %q, because a transfer skips those that consumers hold; stop the consumers, and repeat the command",
 		terminal.Counted(min(left, skipped), "message"), t.Queue)
 }

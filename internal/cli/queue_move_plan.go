@@ -1,12 +1,9 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
-	"strings"
 
-	"amqpd/internal/importplan"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/terminal"
 )
@@ -26,24 +23,18 @@ type transferDestination struct {
 	Messages int64  `json:"messages"`
 }
 
-// plan asks the broker what a transfer would do. destination is nil for a redrive.
-func (m *queueMove) plan(c *call, source, destination *queue, request transferRequest) (plan, *transferPreview, error) {
+// plan asks the broker what a transfer would do.
+func (m *queueMove) plan(c *call, source *queue, request transferRequest) (plan, error) {
 	var preview transferPreview
 	err := c.do(http.MethodPost, path("preview", "queues", c.vhost, source.Name, "transfers"), request, &preview)
-	if lacksRoute(err) && m.filter.isNew() {
-		return plan{}, nil, errOldLeader(source.Name, "obey --reason, --source or --selector")
-	}
-	if lacksRoute(err) {
-		preview, err = m.estimate(c, source, destination)
-	}
 	if err != nil {
-		return plan{}, nil, err
+		return plan{}, err
 	}
 	p := plan{question: "Move the messages?", losses: preview.Warnings, preview: preview.object(source.Name, request)}
 	if m.dryRun || len(p.losses) > 0 {
 		p.effects = append(preview.describe(source.Name), preview.Notes...)
 	}
-	return p, &preview, nil
+	return p, nil
 }
 
 // object returns what --dry-run --json prints.
@@ -92,34 +83,4 @@ func (d transferDestination) String() string {
 		return fmt.Sprintf("the delayed exchange %q", d.Name)
 	}
 	return fmt.Sprintf("%q", d.Name)
-}
-
-// estimate stands in for the preview of a node before 0.9.0, which may lead the source during an upgrade. It assumes that
-// all messages match, and can judge only a destination that the command line names.
-func (m *queueMove) estimate(c *call, source, destination *queue) (p transferPreview, err error) {
-	p.Unexamined, err = c.depth(source.Name)
-	p.Messages = min(p.Unexamined, cmp.Or(m.count, p.Unexamined))
-	p.Notes = []string{"The node runs a release before 0.9.0, which cannot count the matches or name their destinations."}
-	if err != nil || destination == nil {
-		return p, err
-	}
-	var keys []string
-	for _, r := range importplan.Risks(importplan.Transition{
-		Was: c.placeOf(source), Is: c.placeOf(destination),
-		Holds:   importplan.Contents{Ready: orZero(destination.Messages), Bytes: destination.Bytes},
-		Arrives: &importplan.Arrival{Messages: p.Messages, Bytes: source.Bytes},
-	}) {
-		if r.When < importplan.IfGivenUp {
-			keys = append(keys, r.Key)
-		}
-	}
-	if keys != nil {
-		p.Warnings = []string{fmt.Sprintf("The queue %q may not keep the messages (%s).", destination.Name, strings.Join(keys, ", "))}
-	}
-	return p, nil
-}
-
-func (c *call) placeOf(q *queue) importplan.Place {
-	settings, _ := q.resolve(c.generation())
-	return importplan.Place{Name: q.Name, Settings: &settings, Transient: !q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive}
 }

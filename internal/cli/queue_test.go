@@ -4,9 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -103,12 +101,12 @@ func TestQueue_OddNamesWorkForARestrictedUser(t *testing.T) {
 func TestQueue_LossNeedsConsent(t *testing.T) {
 	n := startNode(t)
 	n.ok("queue", "declare", "orders")
-	n.ok("queue", "declare", "small", "--arg", "x-max-length=1")
+	n.ok("queue", "declare", "brief", "--arg", "x-message-ttl=5000")
 	n.fill("orders", "a", "b")
 	for warning, line := range map[string]string{
 		`"orders" has 2 messages, which will be lost`: "queue purge orders",
 		"2 messages, which will be lost":              "queue delete orders",
-		"would drop up to 1 of its oldest":            "queue move orders small",
+		"not consumed within 5s":                      "queue move orders brief",
 		"Warning: orders":                             "policy set cap ^orders max-length=1",
 	} {
 		args := strings.Fields(line)
@@ -212,24 +210,35 @@ func TestQueueMove_FailsIfMessagesStay(t *testing.T) {
 	n.holds("from", "d")
 }
 
-// The destination has room for all messages when the move begins, and gets a limit while the move runs.
-func TestQueueMove_StopsWhenTheDestinationOverflows(t *testing.T) {
+// A move neither asks about a length limit nor pushes a message out.
+func TestQueueMove_EndsAtAFullDestination(t *testing.T) {
 	n := startNode(t)
 	n.ok("queue", "declare", "from")
-	n.ok("queue", "declare", "to", "--arg", "x-expires=600000") // agreeing to this risk is no agreement to an overflow
-	n.fill("from", slices.Repeat([]string{"m"}, 200)...)
-	var moving sync.WaitGroup
-	moving.Go(func() {
-		n.fails("has reached its length limit during the move", "queue", "move", "from", "to", "--rate", "5", "--yes")
-	})
-	n.await(func() (bool, any) {
-		var transfers []struct{ Moved int }
-		n.api(http.MethodGet, "/api/transfers", nil, &transfers)
-		return len(transfers) > 0 && transfers[0].Moved > 0, transfers
-	})
-	n.api(http.MethodPut, "/api/policies/%2F/cap", object{"pattern": "^to$", "definition": object{"max-length": 1}}, nil)
-	moving.Wait()
-	contains(t, n.ok("queue", "peek", "from").out, "ready")
+	n.ok("queue", "declare", "to", "--arg", "x-max-length=2")
+	n.fill("from", "a", "b", "c")
+	n.fill("to", "old")
+	contains(t, n.ok("queue", "move", "from", "to", "--dry-run").out, "holds at most 2 messages")
+	n.fails("the destination is full", "queue", "move", "from", "to")
+	n.holds("to", "old", "a")
+	n.holds("from", "b", "c")
+}
+
+func TestQueue_CommandsSeeDelayedMessages(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "from", "--arg", "x-delayed-delivery=true")
+	n.ok("queue", "declare", "to")
+	for _, body := range []string{"a", "b"} {
+		properties := object{"headers": object{"x-delay": 3_600_000}}
+		message := object{"routing_key": "from", "payload": body, "payload_encoding": "string", "properties": properties}
+		n.api(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", message, nil)
+	}
+	n.eventually("WAITING", "queue", "list")
+	contains(t, n.ok("queue", "count", "from").out, "2 of 2 messages")
+	n.ok("queue", "discard", "from", "--contains", "a", "--yes")
+	n.ok("queue", "move", "from", "to")
+	n.holds("from")
+	n.holds("to", "b")
+	contains(t, n.ok("queue", "peek", "to").out, "delayed")
 }
 
 func TestQueueMove_FollowsTheTransferOfAKilledCommand(t *testing.T) {
@@ -280,9 +289,10 @@ func TestQueueRedrive_PassesOverADelayQueue(t *testing.T) {
 		out := n.ok("queue", "redrive", "dead", "--to-queue", "--dry-run").out
 		return strings.Contains(out, `2 messages would move from "dead" to "mail".`), out
 	})
-	contains(t, n.ok("queue", "redrive", "dead", "--header", "body=a", "--dry-run").out, `1 message would move from "dead": 1 to "charge" 1 to "mail"`)
+	contains(t, n.ok("queue", "redrive", "dead", "--to-exchange", "--header", "body=a", "--dry-run").out, `1 message would move from "dead": 1 to "charge" 1 to "mail"`)
 	contains(t, n.ok("queue", "redrive", "dead", "--header", "body=z", "--dry-run").out, "0 messages would move")
-	n.ok("queue", "redrive", "dead", "--to-queue")
+	n.fails("either", "queue", "redrive", "dead", "--to-queue", "--to-exchange")
+	n.ok("queue", "redrive", "dead")
 	n.holds("mail", "a", "b")
 	n.holds("charge", "a", "b")
 }
@@ -301,10 +311,10 @@ func TestQueueRedrive_PassesOverAnInternalExchange(t *testing.T) {
 	n.fill("delay", "a", "b")
 	n.await(func() (bool, any) {
 		n.api(http.MethodPost, "/api/queues/%2F/mail/get", object{"count": 2, "ackmode": "reject_requeue_false", "encoding": "auto"}, nil)
-		out := n.ok("queue", "redrive", "dead", "--dry-run").out
+		out := n.ok("queue", "redrive", "dead", "--to-exchange", "--dry-run").out
 		return strings.Contains(out, `2 messages would move from "dead" to "mail".`), out
 	})
-	n.ok("queue", "redrive", "dead")
+	n.ok("queue", "redrive", "dead", "--to-exchange")
 	n.holds("dead")
 	n.holds("delay")
 	n.holds("mail", "a", "b")

@@ -130,7 +130,7 @@ func TestRestore_KnowsWhetherTheMessagesFitASizeLimit(t *testing.T) {
 	archive := filepath.Join(t.TempDir(), "backup")
 	n.ok("backup", archive)
 	n.ok("policy", "set", "cap", "q", "max-length-bytes=40")
-	n.fails("may push out others", "restore", archive, "--queue", "q", "--append")
+	n.fails("may exceed its max-length-bytes", "restore", archive, "--queue", "q", "--append")
 	n.ok("policy", "set", "cap", "q", "max-length-bytes=1MB")
 	contains(t, n.ok("restore", archive, "--queue", "q", "--append").out, "Restored 20 messages")
 }

@@ -191,9 +191,9 @@ func TestMake_DiscardsOfArrivingMessages(t *testing.T) {
 	}{
 		{"'max-length':5", "'max-length':50", 0, false, "max-length would be 5, with 10 messages"},
 		{"'max-length':5", "'max-length':5", 0, false, ""}, // unacknowledged messages may exceed the limit
-		{"'max-length':15", "'max-length':15", 6, false, "push out"},
+		{"'max-length':15", "'max-length':15", 6, false, "would exceed"},
 		{"'max-length':15", "'max-length':15", 6, true, ""},
-		{"'max-length-bytes':99", "'max-length-bytes':99", 6, false, "may push out"},
+		{"'max-length-bytes':99", "'max-length-bytes':99", 6, false, "may exceed"},
 		{"'max-length-bytes':99", "'max-length-bytes':99", 0, false, ""},
 		{"'message-ttl':5", "'max-length':50", 0, false, "message-ttl would be 5"},
 	} {

@@ -217,9 +217,9 @@ func (r Risk) reason(c *Transition) string {
 	switch {
 	case r.When == Afterwards:
 	case sharesQueue && r.Key == "max-length":
-		text = fmt.Sprintf("the new messages would push out others, because max-length is %d", r.Limit)
+		text = fmt.Sprintf("with the new messages it would exceed its max-length of %d, so each later publish would push one out", r.Limit)
 	case sharesQueue && r.Key == "max-length-bytes": // only an upper bound of their size is known
-		text = fmt.Sprintf("the new messages may push out others, because max-length-bytes is %d", r.Limit)
+		text = fmt.Sprintf("with the new messages it may exceed its max-length-bytes of %d, so later publishes may push some out", r.Limit)
 	case c.Arrives != nil:
 		text += ", with " + amount(c.Arrives.Messages)
 	default:

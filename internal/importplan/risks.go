@@ -1,6 +1,10 @@
 package importplan
 
-import "amqpd/policy"
+import (
+	"slices"
+
+	"amqpd/policy"
+)
 
 // Transition is a change of the place in which messages are kept. Either a queue or an exchange gets other settings, or messages
 // go from one queue to another.
@@ -11,6 +15,8 @@ type Transition struct {
 
 	// Rerouted means that the change deletes queues, exchanges or bindings. A route can then end although no setting differs.
 	Rerouted bool
+	// Keys has the routing keys with which further messages can reach the queue Is. nil means any.
+	Keys []string
 }
 
 // Place is a queue or an exchange, with all that decides how long it keeps a message.
@@ -249,14 +255,22 @@ func (j *judge) deadLettering() {
 	}
 }
 
-// losesDeadLetterKey reports whether a deletion removes a binding that the messages of a queue may need as dead letters. Their
-// routing keys are not known, so any binding counts. Many queues can share a dead-letter exchange, so empty queues do not count.
+// losesDeadLetterKey reports whether a deletion removes a binding that the messages of a queue may need as dead letters. The
+// routing keys of the messages that it holds are not known, so then any binding counts. Many queues can share a dead-letter exchange,
+// so for an empty queue only the keys count that can reach it.
 func (j *judge) losesDeadLetterKey() bool {
 	start := deadLetterHop(j.is)
-	if !j.Rerouted || j.affected == 0 || start != deadLetterHop(j.was) {
+	if !j.Rerouted || start != deadLetterHop(j.was) {
 		return false
 	}
-	return j.Is.Routes.follow(start).lacksKeyOf(j.Was.Routes.follow(start))
+	losesBinding := func(h hop) bool { return j.Is.Routes.follow(h).lacksKeyOf(j.Was.Routes.follow(h)) }
+	if j.affected > 0 || j.Keys == nil || start.hasKey {
+		return losesBinding(start)
+	}
+	return slices.ContainsFunc(j.Keys, func(key string) bool {
+		h := hop{start.exchange, key, true}
+		return losesBinding(h) && j.Is.Routes.reach(h, j.Is.Name) != DeadLettered
+	})
 }
 
 // alternateExchange judges an exchange that will drop the messages that match none of its bindings.

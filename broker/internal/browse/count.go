@@ -9,13 +9,13 @@ import (
 	"amqpd/message"
 )
 
-// Count adds a matching message to counts. It reads each value as a Filter does, so that a condition on a counted value selects
+// Count adds a matching message to counts. It reads each value as Matches does, so that a condition on a counted value selects
 // exactly the counted messages.
-func Count(counts *messagecount.Counts, env, header []byte) {
+func (f *Filter) Count(counts *messagecount.Counts, env, header []byte) {
 	counts.Matched++
 	headers := message.Properties(header).Headers
 	for _, group := range counts.Groups {
-		if key, has := keyOf(group.By, env, headers); has {
+		if key, has := f.keyOf(group.By, env, headers); has {
 			group.Add(key)
 		} else {
 			group.Missing++
@@ -23,10 +23,10 @@ func Count(counts *messagecount.Counts, env, header []byte) {
 	}
 }
 
-func keyOf(by string, env, headers []byte) (key messagecount.Key, has bool) {
+func (f *Filter) keyOf(by string, env, headers []byte) (key messagecount.Key, has bool) {
 	switch by {
 	case messagecount.ByDeath:
-		key.Value, key.Queue = xdeath.Cause(headers)
+		key.Value, key.Queue = xdeath.Cause(headers, f.HadConsumer)
 		return key, key.Value != "" && key.Queue != ""
 	case messagecount.ByRoutingKey:
 		_, routingKey, _ := amqp.SplitEnvelope(env)

@@ -19,7 +19,8 @@ type Filter struct {
 	Exchange, RoutingKey    *string
 	Pattern                 *exchange.TopicPattern
 	Headers                 []Header
-	DeathReason, DeathQueue string // see xdeath.Cause
+	DeathReason, DeathQueue string             // see xdeath.Cause
+	HadConsumer             xdeath.HadConsumer // no condition, but the cause of a death depends on it
 	Selector                *selector.Selector
 	MessageID               string
 	Body                    []byte // a part of it
@@ -88,7 +89,7 @@ func (f *Filter) matchesDeath(header []byte) bool {
 	if f.DeathReason == "" && f.DeathQueue == "" {
 		return true
 	}
-	reason, queue := xdeath.Cause(message.Properties(header).Headers)
+	reason, queue := xdeath.Cause(message.Properties(header).Headers, f.HadConsumer)
 	return (f.DeathReason == "" || f.DeathReason == reason) && (f.DeathQueue == "" || f.DeathQueue == queue)
 }
 

@@ -10,8 +10,7 @@ import (
 // Batch describes messages that their queues have taken, until their ack can be sent.
 type Batch struct {
 	UpTo        uint64
-	Size        int  // number of messages
-	LateAcks    bool // see forwardwire.LateAcks
+	Size        int // number of messages
 	Refused     []uint64
 	Unknown     []store.Range // nacked because their outcome is unknown
 	Missed      []uint64      // see forwardwire.AckMissed; in any order

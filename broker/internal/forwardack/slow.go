@@ -78,7 +78,7 @@ func (s *Writer) await(list []Batch) bool {
 	s.log.Wait(a.LSN)
 	for _, w := range a.Waits {
 		switch {
-		case a.LateAcks && !s.inTime(list, w):
+		case !s.inTime(list, w):
 			w.ticket = s.postpone(w.Numbers)
 			if w.Blocks {
 				s.append(forwardwire.AckBlocked, w.ticket, []uint64{w.Queue})
@@ -175,14 +175,8 @@ func (s *Writer) ackTickets() bool {
 // nackUnknown nacks the messages of a batch whose outcome is unknown. The sender must tell these from
 // messages that a full queue rejected, because it retries a dead letter in this case.
 func (s *Writer) nackUnknown(a *Batch) {
-	if len(a.Unknown) > 0 && a.LateAcks {
+	if len(a.Unknown) > 0 {
 		s.append(forwardwire.AckUnknown, s.postpone(a.Unknown), nil)
-		return
-	}
-	for _, r := range a.Unknown {
-		for n := r.From; n <= r.To; n++ {
-			a.Refused = append(a.Refused, n)
-		}
 	}
 }
 

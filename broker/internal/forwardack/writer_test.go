@@ -93,7 +93,7 @@ func TestAckWaitsForDiskAndReplicas(t *testing.T) {
 	for _, disk := range times {
 		for _, network := range times {
 			withSender(t, func(s *sender) {
-				replicas := s.replicate(Batch{UpTo: 1, LSN: 1, LateAcks: true}, false)
+				replicas := s.replicate(Batch{UpTo: 1, LSN: 1}, false)
 				time.AfterFunc(network, func() { replicas.End(1) })
 				time.AfterFunc(disk, func() {
 					s.durable.Store(1)
@@ -115,20 +115,20 @@ func TestReplicatedBatchesShareAnAck(t *testing.T) {
 			replicas.End(1)
 		}
 		first.End(1)
-		s.expect(0, ack(forwardwire.AckUpTo, 3), ack(forwardwire.AckUpTo, 4, 4))
+		s.expect(0, ack(forwardwire.AckUpTo, 3), ack(forwardwire.AckPostponed, 1, 4, 4), ack(forwardwire.AckUnknown, 1), ack(forwardwire.AckUpTo, 4))
 	})
 }
 
 func TestPostponesEarlyOnlyForOthers(t *testing.T) {
 	withSender(t, func(s *sender) {
-		s.replicate(Batch{UpTo: 1, LateAcks: true}, false)
+		s.replicate(Batch{UpTo: 1}, false)
 		s.expect(postponeAfter, ack(forwardwire.AckPostponed, 1, 1, 1), ack(forwardwire.AckUpTo, 1))
 	})
 	withSender(t, func(s *sender) {
-		replicas := s.replicate(Batch{UpTo: 1, LateAcks: true}, false)
+		replicas := s.replicate(Batch{UpTo: 1}, false)
 		s.writer.Add(Batch{UpTo: 2, Size: 1})
 		s.expect(postponeEarly, ack(forwardwire.AckPostponed, 1, 1, 1), ack(forwardwire.AckUpTo, 2))
-		s.replicate(Batch{UpTo: 3, LateAcks: true}, false)
+		s.replicate(Batch{UpTo: 3}, false)
 		s.expect(0, ack(forwardwire.AckPostponed, 2, 3, 3), ack(forwardwire.AckUpTo, 3))
 		replicas.End(1)
 		s.expect(pollInterval, ack(forwardwire.AckReplicated, 1))
@@ -137,7 +137,7 @@ func TestPostponesEarlyOnlyForOthers(t *testing.T) {
 
 func TestNoAckOvertakesALostQueue(t *testing.T) {
 	withSender(t, func(s *sender) {
-		replicas := s.replicate(Batch{UpTo: 1, LateAcks: true}, true)
+		replicas := s.replicate(Batch{UpTo: 1}, true)
 		time.Sleep(time.Second) // the goroutine has taken the batch
 		s.writer.Add(Batch{UpTo: 2})
 		replicas.Unknown.Store(true)

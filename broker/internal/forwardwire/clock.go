@@ -30,8 +30,8 @@ func WaitedFor(ms int64) uint32 {
 	return uint32(min(ms-roundingError, math.MaxUint32))
 }
 
-// PublishTime returns the last element of the list of a message with Timed.
-func PublishTime(list []byte) int64 { return int64(binary.BigEndian.Uint64(list[len(list)-8:])) }
+// TimeOf returns the last element of the list of a message with Timed.
+func TimeOf(list []byte) int64 { return int64(binary.BigEndian.Uint64(list[len(list)-8:])) }
 
 // SenderClock translates a sender's uptime to this node's. All times are in milliseconds.
 type SenderClock struct {
@@ -51,7 +51,7 @@ func (c *SenderClock) Report(uptime int64, stalled bool) {
 	c.known, c.offset, c.at = true, offset, c.Now
 }
 
-// Waited is WaitedFor for the time since a PublishTime.
+// Waited is WaitedFor for the time since a publish.
 func (c *SenderClock) Waited(published int64) uint32 {
 	if !c.known {
 		return 0

@@ -11,11 +11,11 @@ const (
 	Resent       = 1 << iota // sent before, so the queue may already have it
 	KeptBySender             // the sender keeps it if it is nacked
 	Group                    // stored atomically with the next message
-	LateAcks                 // the sender understands postponed acks, unlike the first release
+	Ordinary                 // it does not come from a transfer; release 0.9.0 sets this flag on every message
 	Stamped                  // the queue IDs are followed by a stamp for each
 	Uploaded                 // a token stands for envelope, header and body; see broker/forward_large.go
 	Verbatim                 // see batchMessage.verbatim; earlier releases ignore it
-	Timed                    // the list of queue IDs and stamps ends with a time; see clock.go
+	Timed                    // the list of queue IDs and stamps ends with a time: see clock.go, or without Ordinary the due time
 )
 
 // The layout of a message.

@@ -1,6 +1,8 @@
 package preview
 
 import (
+	"strings"
+
 	"amqpd/broker"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
@@ -26,9 +28,6 @@ func (o *object) addLoss(l loss) {
 
 func (p *Preview) addRisks(o *object, risks []importplan.Risk, known bool) {
 	for _, r := range risks {
-		if p.change.OnlyHeld && r.When == importplan.Afterwards {
-			continue
-		}
 		l := loss{effect: MayDropMessages, Risk: r, unknown: !known}
 		if r.When == importplan.AtOnce {
 			l.effect = DropsMessages
@@ -65,6 +64,9 @@ func (p *Preview) findLosses(o *object, before, after *broker.QueueOutcome) {
 	c := importplan.Transition{Was: was.place(before), Is: is.place(after), Holds: importplan.UnknownContents, Rerouted: p.change.Deletes}
 	if len(importplan.Risks(c)) == 0 { // so most previews never look at a queue's contents
 		return
+	}
+	if c.Rerouted {
+		c.Keys = was.keysOf(before.Queue.Name)
 	}
 	var known bool
 	c.Holds, known = p.change.contents(before.Queue)
@@ -122,6 +124,20 @@ func (p *Preview) topologies(vhost string) (before, after *topology) {
 func (t *topology) place(o *broker.QueueOutcome) importplan.Place {
 	q := o.Queue
 	return importplan.Place{Name: q.Name, Settings: &o.Settings, Transient: !q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive, Routes: t.routes}
+}
+
+// keysOf returns the routing keys with which messages can reach a queue, or nil if a binding admits any number of keys.
+func (t *topology) keysOf(queue string) []string {
+	keys := []string{queue} // by the default exchange
+	for b := range t.view.BindingsTo(t.vhost, "queue", queue) {
+		kind, _, _ := t.Exchange(b.Source)
+		isLiteral := kind == "direct" || (kind == "topic" && !strings.ContainsAny(b.Key, "*#"))
+		if !isLiteral {
+			return nil
+		}
+		keys = append(keys, b.Key)
+	}
+	return keys
 }
 
 // Exchange implements importplan.Topology.

@@ -59,8 +59,6 @@ type Change struct {
 	Command meta.Command
 	// Deletes means that the change deletes queues, exchanges or bindings, which can cut the routes of objects that do not change.
 	Deletes bool
-	// OnlyHeld leaves out the risks that concern only messages which arrive later.
-	OnlyHeld bool
 	// Counts returns what a queue holds, or false if its leader has not said so. It may be nil, to leave out the effects on messages.
 	Counts func(*meta.Queue) (broker.QueueCounts, bool)
 }

@@ -7,9 +7,9 @@ import (
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
-	"amqpd/internal/apitext"
 	"amqpd/internal/importplan"
 	"amqpd/internal/transferplan"
+	"amqpd/policy"
 )
 
 // maxDestinations limits the destinations that the preview of a transfer lists. The warnings cover all destinations.
@@ -72,8 +72,8 @@ func (t *Transfer) explainCounts(c *Change, source *meta.Queue, action broker.Tr
 		t.Notes = append(t.Notes, "So many messages in a row will fail that the "+noun+" will end early. Use a filter that leaves those messages out.")
 	}
 	holds, _ := c.contents(source)
-	if skipped := holds.Unacked + holds.Waiting; skipped > 0 {
-		t.Notes = append(t.Notes, fmt.Sprintf("A %s skips unacknowledged, delayed and prepared messages, of which %s has %s.", noun, quoted(source.Name), count(skipped)))
+	if holds.Unacked > 0 {
+		t.Notes = append(t.Notes, fmt.Sprintf("A %s skips unacknowledged messages, of which %s has %s.", noun, quoted(source.Name), count(holds.Unacked)))
 	}
 	if plan.Unexamined > 0 && action == broker.TransferDelete {
 		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may match.", plural(plan.Unexamined, "message")))
@@ -105,6 +105,11 @@ func (t *Transfer) judge(vhost *topology, from *broker.QueueOutcome, ask *broker
 	_, hasArgument := d.Arguments.Get("x-delivery-limit")
 	hasDefaultLimit := !hasArgument && to.Effective["delivery-limit"] == nil
 	for _, r := range importplan.Risks(c) {
+		isLengthLimit := r.Key == "max-length" || r.Key == "max-length-bytes"
+		if isLengthLimit && c.Is.Settings.Kind != policy.Stream { // the queue refuses what does not fit
+			t.Notes = append(t.Notes, lackOfRoom(name, r))
+			continue
+		}
 		sentence := "The queue " + quoted(name) + " " + arrivalLoss(r) + "." + explained(r.Fate)
 		if needsConsent(r, ask, c.Is) && (r.Key != "delivery-limit" || !hasDefaultLimit) {
 			t.Warnings = append(t.Warnings, sentence)
@@ -131,17 +136,21 @@ func needsConsent(r importplan.Risk, ask *broker.TransferRequest, destination im
 	return true
 }
 
+// lackOfRoom is the note about a destination whose length limit may not admit all messages.
+func lackOfRoom(queue string, r importplan.Risk) string {
+	unit := "message"
+	if r.Key == "max-length-bytes" {
+		unit = "byte"
+	}
+	return fmt.Sprintf("The queue %s holds at most %s. When it is full, the transfer waits for room, and the other messages stay where they are.",
+		quoted(queue), plural(r.Limit, unit))
+}
+
 // arrivalLoss is the predicate for a queue that may lose the messages of a transfer.
 func arrivalLoss(r importplan.Risk) string {
 	switch r.Key {
-	case "max-length":
-		text := fmt.Sprintf("%s %s, so it would %s ", apitext.HoldsAtMost, plural(r.Limit, "message"), verb(r.Fate))
-		if r.Messages >= importplan.Unknown {
-			return text + "its oldest if it is too full, which is not known now"
-		}
-		return text + "up to " + count(r.Messages) + " of its oldest"
-	case "max-length-bytes":
-		return fmt.Sprintf("%s %s, so it would %s its oldest messages", apitext.HoldsAtMost, plural(r.Limit, "byte"), verb(r.Fate))
+	case "max-length-bytes": // of a stream
+		return fmt.Sprintf("holds at most %s, so it would %s its oldest messages", plural(r.Limit, "byte"), verb(r.Fate))
 	case "message-ttl":
 		return fmt.Sprintf("will %s the messages that are not consumed within %s", verb(r.Fate), millis(r.Limit))
 	case "max-age":

@@ -30,41 +30,30 @@ func TestNodeWithoutTunnel(t *testing.T) {
 	must.Equal(t, succeed(t, "consume", "q", "--count", "1", "--url", "amqp://guest:guest@"+n.Addr), "x\n")
 }
 
-// Release 0.8.0 does not know the conditions on deaths, selectors, counts or deletion by conditions. Whichever node of a mixed
-// cluster is asked, a queue that such a node leads keeps all its messages.
-func TestConditions_AnOldLeaderRefuses(t *testing.T) {
+// Release 0.9.0 would push messages out of a full destination, whether it leads that queue or the source of the transfer.
+func TestTransfer_PushesNothingOutDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
-	const last = "0.8.0"
-	mixed.BothWays(t, last, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
-		old := nodes[0]
+	mixed.BothWays(t, "0.9.0", amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
+		old, current := nodes[0], nodes[1]
 		if strings.HasSuffix(t.Name(), "current_first") {
-			old = nodes[1]
+			old, current = current, old
 		}
-		declare(old, "q")
-		declare(old, "other")
-		succeed(t, "publish", "q", "x", "--url", "http://guest:guest@"+old.HTTP)
-		for _, n := range nodes {
-			for line, refusal := range map[string]string{
-				"move q other --reason expired --yes": "before 0.9.0",
-				"redrive q --source other --yes":      "before 0.9.0",
-				"discard q --contains x --yes":        "before 0.9.0",
-				"peek q --selector a=1":               "Unknown parameter",
-				"count q":                             "0.9.0 or later",
-			} {
-				c := newCommand(t, strings.Fields("queue "+line+" --url http://guest:guest@"+n.HTTP)...)
-				must.OK(t, c.Start())
-				c.expectFailure(refusal)
-			}
-			for _, body := range []string{
-				`{"action":"delete","filter":{}}`,
-				`{"action":"move","destination":{"queue":"other"},"last_position":1}`,
-				`{"action":"move","destination":{"queue":"other"},"filter":{"position":[1]}}`,
-				`{"action":"move","destination":{"queue":"other"},"filter":{"death_reason":"expired"}}`,
-			} {
-				status, _ := n.Request(http.MethodPost, "/api/queues/%2F/q/transfers", body)
-				must.Equal(t, status, http.StatusBadRequest)
-			}
+		url := "http://guest:guest@" + current.HTTP
+		for name, n := range map[string]*node.Node{"old": old, "current": current} {
+			declare(n, name)
+			declare(n, name+".roomy")
+			status, _ := n.Request(http.MethodPut, "/api/queues/%2F/"+name+".full", `{"durable":true,"arguments":{"x-max-length":1}}`)
+			must.Equal(t, status, http.StatusCreated)
+			succeed(t, "publish", name, "moved", "--url", "http://guest:guest@"+n.HTTP)
+			succeed(t, "publish", name+".full", "stays", "--url", "http://guest:guest@"+n.HTTP)
 		}
-		old.Shows("/api/queues/%2F/q/browse", `"total":1\b`)
+		for from, to := range map[string]string{"old": "current", "current": "old"} {
+			c := newCommand(t, "queue", "move", from, to+".full", "--yes", "--url", url)
+			must.OK(t, c.Start())
+			c.expectFailure("upgrade")
+			current.Shows("/api/queues/%2F/"+to+".full/browse", `"payload":"stays"`)
+			succeed(t, "queue", "move", from, to+".roomy", "--url", url)
+			current.Shows("/api/queues/%2F/"+to+".roomy/browse", `"payload":"moved"`)
+		}
 	})
 }

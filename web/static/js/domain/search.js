@@ -45,6 +45,7 @@ const says = {
   death_reason: (v) => `dead-lettered as “${v}”`,
   death_queue: (v) => `from the queue “${v}”`,
   selector: (v) => `that pass the selector “${v}”`,
+  state: (v) => `that are ${v}`,
   position: (v) => `that were checked (${v.length})`,
   message_id: (v) => `with the ID “${v}”`,
   body: (v) => `whose body contains “${v}”`, routing_key: (v) => `with the routing key “${v}”`, routing_key_pattern: (v) => `whose routing key matches “${v}”`,

@@ -18,7 +18,7 @@ async function deleteMatches(vhost, queue, filter, signal) {
   const request = { action: 'delete', filter };
   const preview = await post(at('preview', 'queues', vhost, queue, 'transfers'), request, { signal });
   if (preview.messages === 0) {
-    say('No ready message matches', preview.notes.join(' '));
+    say('No message can be deleted', preview.notes.join(' '));
     return;
   }
   const amount = plural(preview.messages, 'message');
@@ -83,14 +83,16 @@ export function Selection({ vhost, queue, filter, state, matches, shown, checked
   const some = checked.length > 0;
   const chosen = some ? { position: checked.map((m) => m.position) } : filter;
   const searches = Object.keys(filter).length > 0;
-  // A transfer takes only ready messages. With another state chosen, it would take messages that are not listed.
-  const transferable = some || ['', 'all', 'ready'].includes(state ?? '');
+  // A transfer takes ready and delayed messages. If one of those states is chosen, it must take only the listed messages.
+  const narrows = !some && ['ready', 'delayed'].includes(state ?? '');
+  const transferable = some || narrows || ['', 'all'].includes(state ?? '');
+  const taken = narrows ? { ...filter, state } : chosen;
   const dead = shown.some((m) => m.properties?.headers?.['x-death']);
-  const begin = (action) => ask(TransferDialog, { vhost, queue, action, filter: chosen });
+  const begin = (action) => ask(TransferDialog, { vhost, queue, action, filter: taken });
   const save = useOneAtATime(() => task.run('Reading the messages …',
     (signal, report) => download(vhost, queue, { ...chosen, state }, signal, report)));
   const removeAll = useOneAtATime(() => task.run('Counting the matches …',
-    (signal) => deleteMatches(vhost, queue, filter, signal)));
+    (signal) => deleteMatches(vhost, queue, taken, signal)));
   if (shown.length === 0 && matches === 0 && !task.progress) return null;
   const amount = matches === undefined ? 'All' : `All ${count(matches)}`;
   const all = `${amount} ${searches || state ? 'matching' : 'in the queue'}`;

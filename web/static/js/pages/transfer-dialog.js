@@ -43,9 +43,6 @@ const named = 5; // destinations that the dialog lists
 
 const withoutDestination = ({ destination: _, ...request }) => request;
 
-// During an upgrade, the queue may be led by a node whose release has no previews of transfers.
-const lacksPreviews = (error) => error.status === 405 || (error.status === 404 && !error.reason?.includes('NOT_FOUND'));
-
 /**
  * Returns the broker's preview of a transfer, or neither data nor an error while the preview is being made.
  * @param {string} path of the preview
@@ -77,21 +74,6 @@ function usePreview(path, request, complete) {
 }
 
 /**
- * Asks the broker anew what could drop the messages, because the dialog may have been open for long.
- * @param {string} path of the preview
- * @param {object} request the transfer
- * @returns {Promise<string[]>}
- */
-async function warningsFor(path, request) {
-  try {
-    return (await post(path, request)).warnings;
-  } catch (error) {
-    if (!lacksPreviews(error)) throw error;
-    return ['The queue’s node runs an older release, which cannot tell whether the destination keeps the messages.'];
-  }
-}
-
-/**
  * Shows how many messages a transfer takes, where they go, and what could drop them there.
  * @param {{action: string, preview: {data: ?object, error: ?Error}}} props
  */
@@ -102,7 +84,7 @@ function Outcome({ action, preview: { data, error } }) {
   const others = (data?.destination_count ?? 0) - shown.length;
   return html`
     <div class="wide stack" aria-live="polite">
-      ${error && !lacksPreviews(error) && html`<${ErrorNote} error=${error} />`}
+      ${error && html`<${ErrorNote} error=${error} />`}
       <${Note} title=${amount || (!error && 'Counting the messages …')}>
         ${shown.length > 0 && html`
           <ul aria-label="Destinations">
@@ -133,7 +115,7 @@ export function TransferDialog({ vhost, queue, action, filter, done }) {
   const preview = usePreview(previewPath, request, f.action === 'redrive' || f.to !== '');
   const send = async () => {
     const run = () => post(at('queues', vhost, queue, 'transfers'), request);
-    const lost = await warningsFor(previewPath, request);
+    const lost = (await post(previewPath, request)).warnings; // asked anew, because the dialog may have been open for long
     if (lost.length === 0) await run();
     else if (!await confirm({ title: 'Transfer the messages anyway?', lost, action: 'Transfer anyway', run })) return;
     done(true);
