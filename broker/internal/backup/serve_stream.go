@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"amqpd/broker/internal/streamread"
-	"amqpd/disk"
 	"amqpd/internal/archive"
 	"amqpd/internal/steady"
 	"amqpd/stream"
 )
+
+// commitWait is how long the snapshots of streams wait for the commit of their last messages.
+const commitWait = 2 * time.Second
 
 // streamSnapshot is a stream up to the end that it had at one moment. It does not hold back retention,
 // which a long backup would otherwise stop on a disk that may depend on it.
@@ -23,6 +26,8 @@ type streamSnapshot struct {
 	deposed            func() bool
 	first, end         uint64 // offsets
 	sequences, offsets map[string]uint64
+	commit             uint64 // the position up to which the records were committed at that moment
+	isWaiting          bool   // the later records were still not committed after commitWait
 
 	// Only for an increment.
 	held   *archive.StreamMark // nil if the standby has no chunk
@@ -33,26 +38,38 @@ type streamSnapshot struct {
 // errors, and deposed reports whether the node has stopped leading it since.
 func OfStream(id uint64, name string, l *stream.Log, deposed func() bool) Snapshot {
 	now := l.Stats()
-	s := &streamSnapshot{id: id, name: name, log: l, deposed: deposed, first: now.FirstOffset, end: now.EndOffset}
+	s := &streamSnapshot{id: id, name: name, log: l, deposed: deposed, commit: l.Commit(), first: now.FirstOffset, end: now.EndOffset}
 	s.sequences, s.offsets = l.Tracked()
 	return Snapshot{Part: Part{ID: id, Messages: int64(now.Messages + now.Pending), Leads: true}, stream: s}
 }
 
-// awaitStreams waits until the streams' snapshots are committed. They include the messages that were
-// not, because a dead letter may have left its queue for one of those.
+// awaitStreams gives the streams a moment to commit their snapshots, because a failover may remove uncommitted messages, and
+// a standby that has such a message must copy the whole stream again.
+//
+// A stream with too few replicas commits nothing for as long as a node is down. It must not hold up the other queues, so its
+// snapshot is sent as it is, like that of a queue with unconfirmed messages. The uncommitted messages cannot be left out: the
+// previous leader may have confirmed them, and a dead letter may have left its queue for one of them.
 func (s *server) awaitStreams() error {
-	ctx, cancel := context.WithTimeout(s.node.Context(), failoverWait)
+	ctx, cancel := context.WithTimeout(s.node.Context(), commitWait)
 	defer cancel()
 	for i := range s.snapshots {
 		from := s.snapshots[i].stream
 		if from == nil {
 			continue
 		}
-		committed := streamread.AwaitOffset(ctx, from.log, from.end)
-		deposed := from.deposed()
-		if _, exists := s.node.View().QueueByID(from.id); exists && (deposed || !committed) {
-			return fmt.Errorf("%s has a new leader, or too few replicas in sync", from.name)
+		from.isWaiting = !streamread.AwaitOffset(ctx, from.log, from.end)
+		if err := s.checkLeads(from); err != nil {
+			return err
 		}
+	}
+	return nil
+}
+
+// checkLeads fails if another node leads a stream by now. That node may have replaced the snapshot's uncommitted messages.
+func (s *server) checkLeads(from *streamSnapshot) error {
+	deposed := from.deposed()
+	if _, exists := s.node.View().QueueByID(from.id); exists && deposed {
+		return fmt.Errorf("%s has a new leader", from.name)
 	}
 	return nil
 }
@@ -80,8 +97,8 @@ func (s *server) sendStream(r *stepReport) (err error) {
 			add(archive.Item{Kind: archive.Restart})
 		}
 	}
-	reader := l.Read(next)
-	defer reader.Done()
+	reader := from.read(next)
+	defer reader.done()
 	var last *archive.StreamMark
 	lacking := false
 	for next < from.end && err == nil {
@@ -89,11 +106,7 @@ func (s *server) sendStream(r *stepReport) (err error) {
 		if lacking {
 			break
 		}
-		var chunk stream.Record
-		failed := disk.Retry(func() (err error) {
-			chunk, err = reader.Next()
-			return err
-		})
+		chunk, failed := reader.next()
 		if _, exists := s.node.View().QueueByID(from.id); errors.Is(failed, stream.ErrDeleted) && !exists {
 			break
 		} else if failed != nil {
@@ -122,6 +135,9 @@ func (s *server) sendStream(r *stepReport) (err error) {
 	if !lacking { // a stored offset must not point beyond the messages that have arrived
 		from.addTail(add)
 	}
+	if err == nil && from.isWaiting {
+		err = s.checkLeads(from)
+	}
 	if err == nil {
 		err = s.report(r, sendTimeout)
 	}
@@ -149,13 +165,9 @@ func (s *streamSnapshot) continuesHeld() (bool, error) {
 	if *s.held == (archive.StreamMark{First: now.LastChunk, Next: now.NextOffset, Time: now.LastTime}) { // an idle stream needs no read
 		return true, nil
 	}
-	reader := s.log.Read(s.held.First)
-	defer reader.Done()
-	var chunk stream.Record
-	err := disk.Retry(func() (err error) {
-		chunk, err = reader.Next()
-		return err
-	})
+	reader := s.read(s.held.First)
+	defer reader.done()
+	chunk, err := reader.next()
 	if err != nil && !errors.Is(err, stream.ErrDeleted) {
 		return false, fmt.Errorf("%s cannot be read: %w", s.name, err)
 	}
