@@ -43,7 +43,12 @@ func URL(nodes ...*node.Node) string {
 
 // Start starts a standby with a new directory, and a round every 100 ms unless the flags say otherwise. The end of the test kills it.
 func Start(t *testing.T, binary *node.Binary, url string, flags ...string) *Standby {
-	s := &Standby{Dir: filepath.Join(t.TempDir(), "copy"), t: t, binary: binary, logFile: filepath.Join(t.TempDir(), "log")}
+	return StartIn(t, binary, filepath.Join(t.TempDir(), "copy"), url, flags...)
+}
+
+// StartIn is like Start for a given directory.
+func StartIn(t *testing.T, binary *node.Binary, dir, url string, flags ...string) *Standby {
+	s := &Standby{Dir: dir, t: t, binary: binary, logFile: filepath.Join(t.TempDir(), "log")}
 	s.flags = append([]string{"--interval=100ms"}, flags...)
 	s.Restart(url)
 	t.Cleanup(func() {
