@@ -67,6 +67,8 @@ type archiveWriter struct {
 func (w *archiveWriter) begin() {
 	w.c.w.Header().Set("Content-Type", "application/x-tar")
 	w.c.w.Header().Set("Content-Disposition", `attachment; filename="amqpd-backup.tar"`)
+	// nginx would read ahead into a temporary file, and then pause for longer than the write timeout while a slow client reads that.
+	w.c.w.Header().Set("X-Accel-Buffering", "no")
 }
 
 // Write sends p in pieces, because the write timeout applies to each.

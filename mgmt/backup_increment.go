@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"compress/gzip"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -18,7 +19,7 @@ import (
 
 // postIncrement handles POST /api/backup/increment. An error after the first byte is reported inside the archive.
 func postIncrement(c *call) error {
-	body, err := c.readAll()
+	body, err := c.readIncrementRequest()
 	if err != nil {
 		return err
 	}
@@ -53,6 +54,19 @@ func postIncrement(c *call) error {
 		return &apiError{http.StatusNotImplemented, "not_implemented", str("a standby needs amqpd 0.9.0 or later on all nodes")}
 	}
 	return backupError(err)
+}
+
+// readIncrementRequest reads a body that a standby may have compressed with gzip. The route's limit applies to the result.
+func (c *call) readIncrementRequest() ([]byte, error) {
+	if c.r.Header.Get("Content-Encoding") == "gzip" {
+		plain, err := gzip.NewReader(http.MaxBytesReader(nil, c.r.Body, policy.MaxLargeBody))
+		if err != nil {
+			return nil, badRequest("the body is not compressed with gzip: %v", err)
+		}
+		c.r = c.r.Clone(c.r.Context()) // the server needs the original body to finish the request
+		c.r.Body, c.r.ContentLength = plain, -1
+	}
+	return c.readAll()
 }
 
 // checkExcludeSize applies the limit of all regular expressions to a standby's --exclude, before a node compiles it.

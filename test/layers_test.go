@@ -123,7 +123,7 @@ var layers = []layer{
 	{"internal/archive", 1, nil},
 	{"internal/seqset", 0, nil},
 	{"internal/units", 2, nil},
-	{"internal/standby", 7, []string{"github.com/klauspost/compress/zstd"}},
+	{"internal/standby", 7, []string{"github.com/prometheus/client_golang/", "github.com/klauspost/compress/zstd"}},
 	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},
 	{"textfile", 0, []string{"golang.org/x/text/"}},

@@ -48,7 +48,8 @@ func standbyRunCommand() *cobra.Command {
 		Use:   "run DIR",
 		Short: "Copy a cluster into a directory, until a signal ends the command",
 		Long: `Fetch what the directory lacks every 10 seconds, and store it as a point. No publish waits for
-the standby, and nothing that happens on the primary can destroy a stored point.
+the standby, and nothing that happens on the primary can destroy a stored point. The command
+outlasts every failure, but exits with the reason if it cannot make its first point.
 
 --url names nodes of the primary, with commas between them, and the standby follows whichever
 answers. A URL without a user gets the login of the first. The user needs the tag administrator.
@@ -57,10 +58,10 @@ Put the URLs into AMQPD_URL to keep the password off the command line. For https
 
 The directory has your messages and password hashes, and only its owner can read its files.`,
 		Example: `  amqpd standby run copy --url http://standby:secret@a1:15672,http://a2:15672,http://a3:15672
-  amqpd standby run copy --url https://standby:secret@a1:15671 --keep 7d --exclude '^cache\.'`,
+  amqpd standby run copy --url https://standby:secret@a1:15671 --keep 7d --exclude '^cache[.]'`,
 	}
 	cmd.Flags().Var(units.DurationFlag(&s.Interval), "interval", "the `duration` between two rounds")
-	cmd.Flags().Var(units.DurationFlag(&s.Keep), "keep", "keep the points of this `duration` before the newest complete one")
+	cmd.Flags().Var(units.DurationFlag(&s.Keep), "keep", "keep the points of this `duration`, and always the newest complete one")
 	cmd.Flags().StringVar(&s.Exclude, "exclude", "", "copy no messages of the queues whose names match this `pattern`")
 	cmd.Flags().StringVar(&s.metricsListen, "metrics-listen", "", "serve /metrics on this `address`, such as :15693, without a login")
 	newCommand(cmd, s.run)
@@ -103,7 +104,8 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal kills the process
-	s.Log.Info("the standby has started", slog.String("dir", s.Dir), slog.String("primary", strings.Join(s.Addresses(), ",")))
+	s.Log.Info("the standby has started", slog.String("dir", s.Dir), slog.String("primary", strings.Join(s.Addresses(), ",")),
+		slog.String("exclude", s.Exclude))
 	if follower.Status().Point.Time.IsZero() { // after a mistyped name or a missing mount, the earlier points are elsewhere
 		s.Log.Info("the directory has no point yet, so the standby copies everything")
 	}
@@ -122,8 +124,12 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 			}
 		})
 	}
-	follower.Run(ctx)
+	err = follower.Run(ctx)
+	stop()
 	serving.Wait()
+	if err != nil {
+		return errors.Join(err, follower.Close())
+	}
 	s.Log.Info("the standby has stopped")
 	return follower.Close()
 }

@@ -140,10 +140,14 @@ func (s *standbyStatus) showDepths(c *call, dir string) error {
 	}
 	if len(depths) == 0 {
 		hint := suggest(s.queue, known[c.vhost], "the standby may have excluded it")
+		var elsewhere []string
 		for _, vhost := range slices.Sorted(maps.Keys(known)) {
 			if vhost != c.vhost && slices.Contains(known[vhost], s.queue) {
-				hint = "did you mean --vhost " + vhost + "?"
+				elsewhere = append(elsewhere, "--vhost "+vhost)
 			}
+		}
+		if len(elsewhere) > 0 {
+			hint = "did you mean " + strings.Join(elsewhere, " or ") + "?"
 		}
 		return fmt.Errorf("no complete point in %s has a queue %q in the virtual host %s; %s", dir, s.queue, c.vhost, hint)
 	}

@@ -109,15 +109,16 @@ func (n *Client) Send(ctx context.Context, method, path string, header http.Head
 
 // Open returns the body of a GET, which may take any time to arrive.
 func (n *Client) Open(ctx context.Context, path string) (io.ReadCloser, error) {
-	return n.Stream(ctx, http.MethodGet, path, nil)
+	return n.Stream(ctx, http.MethodGet, path, http.Header{}, nil)
 }
 
-// Stream is like Open for any method. body is JSON, or nil.
-func (n *Client) Stream(ctx context.Context, method, path string, body io.Reader) (io.ReadCloser, error) {
+// Stream is like Open for any method, with request headers. body is JSON, or nil.
+func (n *Client) Stream(ctx context.Context, method, path string, header http.Header, body io.Reader) (io.ReadCloser, error) {
 	request, err := http.NewRequestWithContext(ctx, method, n.Base.String()+path, body)
 	if err != nil {
 		return nil, err
 	}
+	request.Header = header
 	got, err := n.exchange(request)
 	if err != nil {
 		return nil, WithoutURL(err)

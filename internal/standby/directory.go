@@ -64,12 +64,23 @@ func listFiles(dir string) (*listing, error) {
 		}
 	}
 	slices.SortFunc(l.files, func(a, b storedFile) int {
-		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(b.name(), a.name()))
+		if a.number != b.number {
+			return cmp.Compare(a.number, b.number)
+		}
+		return cmp.Compare(b.name(), a.name())
 	})
 	return l, nil
 }
 
 func (l *listing) path(f storedFile) string { return filepath.Join(l.dir, f.name()) }
+
+// Size returns the bytes of the files.
+func (l *listing) Size() (bytes int64) {
+	for _, f := range l.files {
+		bytes += f.size
+	}
+	return bytes
+}
 
 // readable returns the files whose points can be read: the full files, and each round that follows a point that can be read.
 func (l *listing) readable() (files []storedFile) {
@@ -114,6 +125,7 @@ func (l *listing) load(number uint64) (*state, error) {
 			return nil, err
 		}
 	}
+	s.settle()
 	return s, nil
 }
 
@@ -168,6 +180,10 @@ func Open(dir string) (*Directory, error) { return open(dir, nil) }
 
 // readPoints sets d.points, and takes the files whose index is damaged out of the listing.
 func (d *Directory) readPoints(visit func(storedFile, *index)) error {
+	read := readIndex
+	if visit == nil {
+		read = readIndexHead
+	}
 	var intact []storedFile
 	for _, f := range d.files {
 		last := len(d.points) - 1
@@ -176,7 +192,7 @@ func (d *Directory) readPoints(visit func(storedFile, *index)) error {
 			d.unreadable = append(d.unreadable, f)
 			continue
 		}
-		x, err := readIndex(d.path(f))
+		x, err := read(d.path(f))
 		if errors.Is(err, errDamaged) {
 			d.Damaged, d.unreadable = append(d.Damaged, err), append(d.unreadable, f)
 			continue
@@ -202,14 +218,6 @@ func (d *Directory) Close() { _ = d.lock.Close() }
 
 // Points returns the points that can be read, oldest first.
 func (d *Directory) Points() []Point { return d.points }
-
-// Size returns the bytes of the files that those points are read from.
-func (d *Directory) Size() (bytes int64) {
-	for _, f := range d.files {
-		bytes += f.size
-	}
-	return bytes
-}
 
 // Choose returns the newest complete point that is not later than at. The zero time means any time.
 func (d *Directory) Choose(at time.Time) (Point, error) {

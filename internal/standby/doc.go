@@ -21,7 +21,7 @@
 // A round that changes nothing writes no file. A file is synced, gets its name, and never changes again, so no answer of
 // the primary and no crash can harm a stored point. A point is read from the nearest full file before it and the rounds in
 // between. Once those files are mostly messages that have left, the standby folds them into a new full file. Files go only
-// when a later full file serves all points that are to be kept, which the standby's own clock decides.
+// when a later full file serves all points that are to be kept, and points age only while the primary answers.
 //
 //	file.go, index.go  the format of a file, into which blocks.go puts blocks
 //	directory.go       which points the files make up
@@ -29,8 +29,11 @@
 //	read.go            the messages of a copy, in the order of their queue
 //	export.go          a point as an archive, for package restore
 //	follower.go        the running standby, with primary.go (its connection), round.go (one answer) and upkeep.go
+//	identity.go        which cluster is the primary
+//	clock.go           the time of a point, also when this machine's clock jumps
+//	prune.go, room.go  which files go, and how a full volume recovers
 //	status.go          what a person or a monitor wants to know
-//	promotion.go       what a promotion asks first
+//	promotion.go       what a promotion asks first, with probe.go (whether the primary still serves clients)
 //	report.go          what the standby tells the primary about itself; metrics.go tells Prometheus
 //	control.go         the socket through which other commands reach the running standby
 package standby

@@ -139,6 +139,37 @@ func (w *fileWriter) close() {
 
 // readIndex reads the index of a file.
 func readIndex(path string) (*index, error) {
+	text, err := readIndexText(path)
+	if err != nil {
+		return nil, err
+	}
+	return parseIndex(path, text)
+}
+
+// readIndexHead reads only the Point of a file's index. Decoding the changes would take a hundred times longer, and a listing
+// of a day's points reads thousands of indexes.
+func readIndexHead(path string) (*index, error) {
+	text, err := readIndexText(path)
+	if err != nil {
+		return nil, err
+	}
+	// The fields of Point come first, and Runs follows. No JSON string can contain these bytes, because it escapes its quotes.
+	if end := bytes.Index(text, []byte(`,"runs":`)); end >= 0 {
+		text = append(text[:end], '}')
+	}
+	return parseIndex(path, text)
+}
+
+func parseIndex(path string, text []byte) (*index, error) {
+	x := new(index)
+	if err := json.Unmarshal(text, x); err != nil {
+		return nil, damaged(path, err.Error())
+	}
+	return x, nil
+}
+
+// readIndexText returns the JSON of a file's index.
+func readIndexText(path string) ([]byte, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -164,15 +195,7 @@ func readIndex(path string) (*index, error) {
 	if last.Offset < int64(headSize) {
 		return nil, damaged(path, "its last bytes are wrong")
 	}
-	text, err := last.read(file)
-	if err != nil {
-		return nil, err
-	}
-	x := new(index)
-	if err := json.Unmarshal(text, x); err != nil {
-		return nil, damaged(path, err.Error())
-	}
-	return x, nil
+	return last.read(file)
 }
 
 // damaged returns an errDamaged.

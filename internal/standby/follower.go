@@ -34,6 +34,8 @@ const (
 	retryPause = 2 * time.Second
 	// gateFailures is the number of rounds in a row whose gate may fail, before the next round sets archive.Request.HoldGate.
 	gateFailures = 5
+	// firstAttempts is the number of rounds in a row that may fail before a standby gives up its first point.
+	firstAttempts = 3
 	// lockName is the file that a running standby has locked.
 	lockName = ".lock"
 )
@@ -43,7 +45,7 @@ type Options struct {
 	Dir      string
 	Primary  []nodeclient.Target // its nodes
 	Interval time.Duration       // between the beginnings of two rounds
-	Keep     time.Duration       // how far the points reach back from the newest complete one
+	Keep     time.Duration       // how far the points reach back from the primary's latest answer
 	Budget   int64               // see archive.Request
 	Exclude  string
 	Log      *slog.Logger
@@ -64,6 +66,7 @@ type Follower struct {
 	Options
 	lock   io.Closer
 	upkeep *upkeep
+	clock  clock
 
 	// turn is held for a round, and for any other use of the connection.
 	turn      sync.Mutex
@@ -75,6 +78,7 @@ type Follower struct {
 	lastTable time.Time             // guarded by turn
 	confirmed time.Time             // guarded by turn: the time of the latest round
 	unheld    int                   // guarded by turn: the rounds in a row that lacked nothing, but whose gate did not hold
+	hasJumped bool                  // guarded by turn: this machine's clock was wrong in the latest round
 
 	mu     sync.Mutex
 	status Status // guarded by mu
@@ -150,6 +154,10 @@ func (f *Follower) resume() error {
 	if newest, err := d.Choose(time.Time{}); err == nil {
 		f.status.Point = d.confirmed(newest, saved)
 	}
+	f.clock.last, f.clock.ahead = f.state.Time, saved.ClockAhead
+	if f.status.Point.Time.After(f.clock.last) {
+		f.clock.last = f.status.Point.Time
+	}
 	return nil
 }
 
@@ -162,7 +170,11 @@ func (f *Follower) Close() error {
 }
 
 // Run takes rounds until ctx ends. It outlasts every failure, and logs each when it begins.
-func (f *Follower) Run(ctx context.Context) {
+//
+// The exception is a standby that cannot make its first point. Its primary knows nothing of that standby and raises no alert,
+// so Run returns the reason, and the exit of the process shows the mistake.
+func (f *Follower) Run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
 	defer background.Wait()
 	wake := make(chan struct{}, 1)
@@ -172,9 +184,18 @@ func (f *Follower) Run(ctx context.Context) {
 		}
 	})
 	defer close(wake)
+	defer cancel()
+	failures := 0
 	for ctx.Err() == nil {
 		began := time.Now()
 		point, err := f.Round(ctx, false)
+		failures++
+		if err == nil {
+			failures = 0
+		}
+		if failures >= firstAttempts && ctx.Err() == nil && f.preventsFirstPoint(err) {
+			return fmt.Errorf("the standby cannot make its first point: %s", oneLine(err))
+		}
 		select {
 		case wake <- struct{}{}:
 		default:
@@ -191,6 +212,15 @@ func (f *Follower) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	return nil
+}
+
+// preventsFirstPoint reports whether a failed round leaves no hope for a first complete point. Once a part of the first copy has
+// arrived, the URL and the login are right, and only the standby's own disk is such a reason.
+func (f *Follower) preventsFirstPoint(failure error) bool {
+	f.turn.Lock()
+	defer f.turn.Unlock()
+	return f.number == 0 || (isOwnDisk(failure) && f.Status().Point.Number == 0)
 }
 
 // Round fetches and stores one increment, and returns the newest point with the times of this round. withTable copies the
@@ -240,23 +270,21 @@ func (f *Follower) request() *archive.Request {
 
 // store writes an increment to a file, unless it changes nothing. REQUIRES turn.
 func (f *Follower) store(increment *archive.Reader, request *archive.Request, began time.Time) (Point, error) {
-	// The nodes have taken their snapshots before the manifest arrives. A clock that is set back must not reorder the points.
-	now := time.Now().Truncate(time.Millisecond).Add(time.Millisecond)
-	if !now.After(f.state.Time) {
-		now = f.state.Time.Add(time.Millisecond)
-	}
 	known := f.Status()
 	found := increment.Manifest.Increment
 	if err := known.checkPrimary(found.Lineage, found.ClusterID); err != nil {
 		return Point{}, err
 	}
+	took := time.Since(began)
+	now := f.date(increment.Manifest.Created) // the nodes have taken their snapshots before the manifest arrives
+	f.upkeep.answered(now)
 	r := &round{before: f.state, confirmed: cmp.Or(f.confirmed, f.state.Time), hasTable: request.Table, file: &fileWriter{dir: f.Dir}}
 	defer r.file.close()
 	if err := r.read(increment); err != nil {
 		return Point{}, err
 	}
 	x := &r.index
-	x.Number, x.Began, x.Time, x.Exclude = f.state.Number, began, now, f.Exclude
+	x.Number, x.Began, x.Time, x.Exclude = f.state.Number, now.Add(-took-time.Millisecond), now, f.Exclude
 	x.Lineage = cmp.Or(found.Lineage, known.Lineage)
 	if r.changesAnything() {
 		x.Number = f.number + 1
@@ -271,8 +299,23 @@ func (f *Follower) store(increment *archive.Reader, request *archive.Request, be
 	return x.Point, nil
 }
 
+// date returns the time of a round whose answer the primary has begun at a time of its own clock. REQUIRES turn.
+func (f *Follower) date(primary time.Time) time.Time {
+	wall := time.Now()
+	date, hasJumped := f.clock.date(wall, primary)
+	if hasJumped && !f.hasJumped {
+		f.Log.Warn("this machine's clock has jumped, so the points get their times from the primary's clock until both agree again",
+			slog.String("clock", FormatTime(wall)), slog.String("point", FormatTime(date)))
+	}
+	f.hasJumped = hasJumped
+	return date
+}
+
 // commit makes a round the newest point. REQUIRES turn.
 func (f *Follower) commit(r *round) error {
+	if err := r.checkReserve(freeBytes(f.Dir)); err != nil {
+		return err
+	}
 	file := storedFile{number: r.index.Number, isFull: f.state.files == 0}
 	if err := r.file.commit(&r.index, file.name()); err != nil {
 		return err
@@ -283,5 +326,6 @@ func (f *Follower) commit(r *round) error {
 		f.state = newState()
 		return err
 	}
+	f.state.settle()
 	return nil
 }

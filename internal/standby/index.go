@@ -27,7 +27,8 @@ type Point struct {
 	Unreached string `json:"unreached,omitempty"` // see archive.Increment
 }
 
-// index ends a file, and says what its frames mean. For a full file, the point before it is empty.
+// index ends a file, and says what its frames mean. A full file lists its changes against an empty point, so it needs no
+// earlier file. readIndexHead relies on the order of the first two fields.
 type index struct {
 	Point
 	Runs      []string                   `json:"runs"`                // see archive.Increment

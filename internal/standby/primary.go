@@ -3,6 +3,7 @@ package standby
 import (
 	"bytes"
 	"cmp"
+	"compress/gzip"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,9 +27,16 @@ const (
 	connectTimeout = 5 * time.Second
 	// silenceTimeout ends a round in which the node sends nothing for that long.
 	silenceTimeout = 30 * time.Second
+	// largestPlainRequest is the size in bytes above which a request is compressed.
+	largestPlainRequest = 64 << 10
 )
 
 var errSilent = fmt.Errorf("the node has sent nothing for %s", silenceTimeout)
+
+// isOwnDisk reports whether a round has failed because of the standby's disk, so that another node would not help.
+func isOwnDisk(err error) bool {
+	return errors.As(err, new(*os.PathError)) || errors.Is(err, errVolumeFull)
+}
 
 // nextURL matches the comma before a URL. A password may have commas too.
 var nextURL = regexp.MustCompile(`\s*,\s*(https?://)`)
@@ -76,7 +84,7 @@ func (p *primary) try(ctx context.Context, use func(*nodeclient.Client) error) e
 		if err == nil {
 			err = use(p.node)
 		}
-		if err == nil || ctx.Err() != nil || errors.As(err, new(*os.PathError)) {
+		if err == nil || ctx.Err() != nil || isOwnDisk(err) {
 			return err
 		}
 		err = nodeclient.WithoutURL(err)
@@ -116,15 +124,11 @@ func (p *primary) close() {
 
 // fetch asks a node for an increment, and passes the answer to read.
 func fetch(ctx context.Context, node *nodeclient.Client, request *archive.Request, read func(*archive.Reader) error) error {
-	body, err := json.Marshal(request)
-	if err != nil {
-		return err
-	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	silence := time.AfterFunc(silenceTimeout, func() { cancel(errSilent) })
 	defer silence.Stop()
-	answer, err := node.Stream(ctx, http.MethodPost, "/api/backup/increment", bytes.NewReader(body))
+	answer, err := post(ctx, node, request)
 	if nodeclient.HasStatus(err, http.StatusNotFound) || nodeclient.HasStatus(err, http.StatusMethodNotAllowed) {
 		return errors.New("a standby needs amqpd 0.9.0 or later on all nodes")
 	}
@@ -148,6 +152,27 @@ func fetch(ctx context.Context, node *nodeclient.Client, request *archive.Reques
 		return fmt.Errorf("the answer was not stored: %w", cmp.Or(context.Cause(ctx), err))
 	}
 	return nil
+}
+
+// post sends a request, and returns the body of the answer. A request has about 70 bytes for each queue, and nginx refuses a
+// body of more than 1 MB by default, so a large request is compressed.
+func post(ctx context.Context, node *nodeclient.Client, request *archive.Request) (io.ReadCloser, error) {
+	const route = "/api/backup/increment"
+	body, err := json.Marshal(request)
+	if err != nil {
+		return nil, err
+	}
+	if len(body) > largestPlainRequest {
+		var compressed bytes.Buffer
+		w := gzip.NewWriter(&compressed)
+		_, _ = w.Write(body) // a bytes.Buffer never fails
+		_ = w.Close()
+		answer, err := node.Stream(ctx, http.MethodPost, route, http.Header{"Content-Encoding": {"gzip"}}, &compressed)
+		if !nodeclient.HasStatus(err, http.StatusBadRequest) { // a node of 0.9.0 takes only plain requests
+			return answer, err
+		}
+	}
+	return node.Stream(ctx, http.MethodPost, route, http.Header{}, bytes.NewReader(body))
 }
 
 // watchedReader runs a timer while it waits for data.

@@ -49,14 +49,14 @@ func (f *Follower) Report(ctx context.Context) {
 	current := func() (standbyreport.Report, bool) {
 		newest.update(f)
 		s := f.Status()
-		r := s.report(started)
+		r := s.report(started, f.clock.now())
 		r.Name, r.Dir, r.LastQueue = name, dir, newest.id
 		return r, !s.LastRound.IsZero()
 	}
 	send := func(ctx context.Context, r standbyreport.Report) error {
 		return f.WithPrimary(ctx, func(node *nodeclient.Client) error {
 			// The primary adds the ages to the time of arrival, so they must include the search for a node that answers.
-			sent, waited := r, time.Now().UnixMilli()-r.Clock
+			sent, waited := r, f.clock.now().UnixMilli()-r.Clock
 			sent.Clock, sent.PointAge = r.Clock+waited, max(r.PointAge+waited, 0)
 			return node.Do(ctx, http.MethodPut, nodeclient.Path("standbys", f.Status().ID), sent, nil)
 		})
@@ -64,17 +64,17 @@ func (f *Follower) Report(ctx context.Context) {
 	reporter{current, send, f.Log}.run(ctx)
 }
 
-// report returns the parts of a report that follow from the status.
-func (s *Status) report(started time.Time) standbyreport.Report {
+// report returns the parts of a report that follow from the status. now is by the clock that dates the points.
+func (s *Status) report(started, now time.Time) standbyreport.Report {
 	r := standbyreport.Report{
-		Interval: s.Interval.Milliseconds(), Keep: s.Keep.Milliseconds(), Exclude: s.Exclude, Clock: time.Now().UnixMilli(),
+		Interval: s.Interval.Milliseconds(), Keep: s.Keep.Milliseconds(), Exclude: s.Exclude, Clock: now.UnixMilli(),
 		HasPoint: s.Point.Number != 0, Lacking: s.Lacking, Error: cmp.Or(s.RoundError, s.UpkeepError), Lost: s.Lost,
 	}
-	since := started
+	age := time.Since(started)
 	if r.HasPoint {
-		since = s.Point.Began
+		age = now.Sub(s.Point.Began)
 	}
-	r.PointAge = max(time.Since(since).Milliseconds(), 0)
+	r.PointAge = max(age.Milliseconds(), 0)
 	for _, q := range s.Behind {
 		r.Behind = append(r.Behind, standbyreport.Queue{Vhost: q.Source.Vhost, Name: q.Source.Name, Lacking: q.Lacking})
 	}

@@ -29,6 +29,13 @@ type copied struct {
 	facts
 	pieces []piece // oldest first
 	tail   []piece
+	left   []departure // oldest first; empty after settle
+}
+
+// departure lists entries that have left a queue, but are still marked as live in its pieces.
+type departure struct {
+	entries seqset.Set
+	pieces  int // the number of pieces at that time. A later piece may have the same entries again, after a retry or a commit
 }
 
 // piece is a block in a file, of which a point needs at least a part.
@@ -71,7 +78,8 @@ func (p *piece) read() ([]byte, error) {
 	return p.frame.read(file)
 }
 
-// apply turns the state into the next point, whose index is in the file at path.
+// apply turns the state into the next point, whose index is in the file at path. After the last of several calls, the
+// caller must call settle.
 func (s *state) apply(x *index, path string, size int64) error {
 	s.Point, s.runs, s.positions, s.digest = x.Point, x.Runs, x.Positions, x.Digest
 	s.files++
@@ -100,8 +108,11 @@ func (c *copied) apply(next *change, path string) error {
 	if err != nil {
 		return damaged(path, err.Error())
 	}
-	if len(gone) > 0 || c.Source.Stream {
-		c.forget(gone)
+	if len(gone) > 0 {
+		c.left = append(c.left, departure{gone, len(c.pieces)})
+	}
+	for c.Source.Stream && len(c.pieces) > 0 && c.pieces[0].Next <= c.First { // retention has removed the piece's chunks
+		c.pieces = c.pieces[1:]
 	}
 	if len(next.Tail) > 0 {
 		c.tail = nil
@@ -120,21 +131,36 @@ func (c *copied) apply(next *change, path string) error {
 	return nil
 }
 
-// forget removes the given entries of a queue, or the chunks that retention has removed from a stream.
-func (c *copied) forget(gone seqset.Set) {
-	needed := c.pieces[:0]
-	for _, p := range c.pieces {
-		isNeeded := p.Next > c.First
-		for rank := range p.live {
-			p.live[rank] = p.live[rank].Minus(gone)
-			isNeeded = isNeeded || len(p.live[rank]) > 0
-		}
-		if isNeeded {
-			needed = append(needed, p)
+// settle takes the entries that have left out of the pieces. Doing that for each file would make the time to read a point
+// grow with the square of its files.
+func (s *state) settle() {
+	for _, c := range s.copies {
+		if len(c.left) > 0 {
+			c.settle()
 		}
 	}
-	clear(c.pieces[len(needed):])
-	c.pieces = needed
+}
+
+// settle visits each piece once, newest first, and collects on its way the entries that have left after that piece arrived.
+func (c *copied) settle() {
+	gone := map[uint64]uint64{} // the bits of each seqset.Word, by its index
+	for i := len(c.pieces) - 1; i >= 0; i-- {
+		for len(c.left) > 0 && c.left[len(c.left)-1].pieces > i {
+			for _, w := range c.left[len(c.left)-1].entries {
+				gone[w.Index] |= w.Bits
+			}
+			c.left = c.left[:len(c.left)-1]
+		}
+		for rank, live := range c.pieces[i].live {
+			rest := live[:0]
+			for _, w := range live {
+				rest.AddWord(w.Index, w.Bits&^gone[w.Index])
+			}
+			c.pieces[i].live[rank] = rest
+		}
+	}
+	c.left = nil
+	c.pieces = slices.DeleteFunc(c.pieces, func(p piece) bool { return p.liveRecords() == 0 })
 }
 
 // held returns the numbers of all entries.
@@ -164,13 +190,20 @@ func (s *state) neededBytes() int64 {
 	sum := s.definitions.Size
 	for _, c := range s.copies {
 		sum += perCopy
-		for _, p := range slices.Concat(c.pieces, c.tail) {
-			if p.records == 0 {
-				sum += p.Size
-			} else {
-				sum += p.Size * p.liveRecords() / p.records
-			}
+		for i := range c.pieces {
+			sum += c.pieces[i].neededBytes()
+		}
+		for i := range c.tail {
+			sum += c.tail[i].neededBytes()
 		}
 	}
 	return sum
+}
+
+// neededBytes estimates the size of the piece without the records that have left.
+func (p *piece) neededBytes() int64 {
+	if p.records == 0 {
+		return p.Size
+	}
+	return p.Size * p.liveRecords() / p.records
 }

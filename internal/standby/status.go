@@ -40,6 +40,8 @@ type Status struct {
 	// number is 0 if there is none.
 	Point  Point     `json:"point"`
 	Oldest time.Time `json:"oldest,omitzero"` // the time of the oldest complete point
+	// ClockAhead is the usual lead of the standby's clock over the primary's, by which the next process notices a jump.
+	ClockAhead time.Duration `json:"clock_ahead_ns,omitempty"`
 
 	LastRound time.Time `json:"last_round,omitzero"` // also if it has failed
 	Lacking   int64     `json:"lacking"`             // after the last round that has succeeded
@@ -81,7 +83,8 @@ func (f *Follower) noteRound(p Point, failure error) {
 	f.mu.Lock()
 	s := &f.status
 	before := *s
-	s.LastRound, s.RoundError = time.Now(), oneLine(failure)
+	s.LastRound, s.RoundError = f.clock.now(), oneLine(failure)
+	s.ClockAhead = f.clock.aheadOfPrimary()
 	if failure == nil {
 		s.ClusterID, s.Lineage, s.Cluster = p.ClusterID, p.Lineage, p.Cluster
 		s.Lacking, s.Behind = p.Lacking, f.state.behind()
@@ -95,7 +98,7 @@ func (f *Follower) noteRound(p Point, failure error) {
 	f.mu.Unlock()
 	switch {
 	case failure != nil && after.RoundError != before.RoundError:
-		f.Log.Warn("the round has failed, and is repeated until it succeeds", slog.String("error", after.RoundError))
+		f.Log.Warn("the round has failed, and is repeated", slog.String("error", after.RoundError))
 	case failure != nil:
 	case p.Complete && (before.RoundError != "" || before.Lacking > 0 || before.LastRound.IsZero()):
 		f.Log.Info("the copy is complete", slog.String("cluster", p.Cluster), slog.Uint64("point", p.Number),

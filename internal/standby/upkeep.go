@@ -10,10 +10,8 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
-	"amqpd/disk"
 	"amqpd/internal/archive"
 	"amqpd/internal/terminal"
 )
@@ -23,10 +21,6 @@ const (
 	verifyInterval = 6 * time.Hour
 	// verifyBytes limits what one upkeep reads again, so that a large directory delays neither folds nor removals.
 	verifyBytes = 256 << 20
-	// A point is folded when its files have twice the bytes that it needs and foldBytes more, or when it has foldFiles files.
-	// So folds at most double what the standby writes.
-	foldBytes = 1 << 20
-	foldFiles = 10_000
 )
 
 // upkeep verifies, folds and removes files beside the rounds.
@@ -35,23 +29,17 @@ type upkeep struct {
 	running  sync.Mutex
 	verified map[storedFile]time.Time // guarded by running; a file whose size or time changes counts as another
 	points   []Point                  // guarded by Follower.mu: the points that can be read, oldest first
+	ages     ages                     // guarded by Follower.mu
 }
 
-// added notes a new point.
-func (u *upkeep) added(p Point) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.points = append(u.points, p)
-}
-
-// Upkeep looks for damage, folds the newest point if that is due, and removes the files that are no longer needed.
+// Upkeep looks for damage, removes the files that are no longer needed, and folds the newest point if that is due.
 func (f *Follower) Upkeep(ctx context.Context) {
 	u := f.upkeep
 	u.running.Lock()
 	defer u.running.Unlock()
 	err := u.verify(ctx)
 	if err == nil {
-		err = errors.Join(u.fold(ctx), u.prune())
+		err = errors.Join(u.prune(), u.fold(ctx)) // in this order, because the fold may need the room
 	}
 	if ctx.Err() == nil {
 		f.noteUpkeep(err)
@@ -126,27 +114,32 @@ func newestComplete(points []Point) (Point, bool) {
 	return Point{}, false
 }
 
-// foldIsDue returns the number of the newest point and the bytes that it needs, if that point should be folded.
-func (u *upkeep) foldIsDue() (number uint64, bytes int64, isDue bool) {
+// dueFold returns the number of the newest point and the bytes that it needs, if that point should be folded. room is what the
+// volume would have free without any file of the directory.
+func (u *upkeep) dueFold(room int64) (number uint64, bytes int64, isDue bool) {
 	u.turn.Lock()
 	defer u.turn.Unlock()
 	s := u.state
 	bytes = s.neededBytes()
-	return s.Number, bytes, s.files > 1 && (s.filesBytes > 2*bytes+foldBytes || s.files >= foldFiles)
+	return s.Number, bytes, s.foldIsDue(bytes, room-s.filesBytes)
 }
 
 // fold writes a full file for the newest point, from the directory's own files.
 func (u *upkeep) fold(ctx context.Context) error {
-	number, bytes, isDue := u.foldIsDue()
+	l, err := listFiles(u.Dir)
+	if err != nil {
+		return err
+	}
+	free := freeBytes(u.Dir)
+	number, bytes, isDue := u.dueFold(free + l.Size())
 	if !isDue {
 		return nil
 	}
-	free, err := disk.SystemFS{}.Free(u.Dir)
-	if err == nil && int64(free) < bytes+bytes/4 { // the rounds need the space more
+	if free < bytes+bytes/4 { // the rounds need the space more
 		return fmt.Errorf("old files cannot be removed, because the disk has %s free and a new full file needs %s; enlarge the volume",
-			terminal.Size(int64(free)), terminal.Size(bytes))
+			terminal.Size(free), terminal.Size(bytes))
 	}
-	l, err := listFiles(u.Dir)
+	l, err = listFiles(u.Dir) // a round may have stored that point since the first listing
 	if err != nil {
 		return err
 	}
@@ -239,52 +232,6 @@ func rewrite(ctx context.Context, w *fileWriter, from *copied, to *change) error
 			return err
 		}
 		to.Tail = append(to.Tail, b)
-	}
-	return nil
-}
-
-// oldestKept returns the point that was the newest complete one at the beginning of the kept period. That period ends with the
-// newest complete point, so the copy of a primary that is dead never ages.
-func (u *upkeep) oldestKept() (Point, bool) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	newest, _ := newestComplete(u.points)
-	later := slices.IndexFunc(u.points, func(p Point) bool { return p.Time.After(newest.Time.Add(-u.Keep)) })
-	return newestComplete(u.points[:max(later, 0)])
-}
-
-// prune removes the files before the full file that the oldest kept point is read from, unless a command is reading the directory.
-func (u *upkeep) prune() error {
-	oldest, exists := u.oldestKept()
-	if !exists {
-		return nil
-	}
-	lock, err := lockDirectory(u.Dir, syscall.LOCK_EX|syscall.LOCK_NB)
-	if errors.Is(err, syscall.EWOULDBLOCK) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	defer lock.Close()
-	l, err := listFiles(u.Dir)
-	if err != nil {
-		return err
-	}
-	chain := l.chain(oldest.Number)
-	if chain == nil {
-		return nil // the next upkeep notices the loss
-	}
-	if _, isVerified := u.verified[chain[0]]; !isVerified { // the fold has not been read back from the disk yet
-		return nil
-	}
-	u.mu.Lock()
-	u.points = slices.DeleteFunc(u.points, func(p Point) bool { return p.Number < chain[0].number })
-	u.mu.Unlock()
-	for _, file := range slices.Backward(l.files[:slices.Index(l.files, chain[0])]) { // a crash then leaves no round without its full file
-		if err := os.Remove(l.path(file)); err != nil {
-			return err
-		}
 	}
 	return nil
 }

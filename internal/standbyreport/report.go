@@ -30,6 +30,14 @@ const (
 	longestAge     = 100 * 365 * 24 * 60 * 60 * 1000 // ms; sums of ages must not overflow a time.Duration
 )
 
+// The names, after "amqpd_", of the metrics that both the standby and its primary serve, so that the same alerts work on both.
+const (
+	MetricPointTime = "standby_point_timestamp_seconds"
+	MetricInterval  = "standby_interval_seconds"
+	MetricLacking   = "standby_lacking_messages"
+	MetricFailing   = "standby_failing"
+)
+
 // Report is what a standby says about itself. All durations are in milliseconds.
 type Report struct {
 	Name     string `json:"name"` // the standby's host

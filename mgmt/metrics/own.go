@@ -4,6 +4,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"amqpd/broker"
+	"amqpd/internal/standbyreport"
 )
 
 // ownMetrics have no equivalent in RabbitMQ. Most describe the message store.
@@ -46,10 +47,10 @@ var ownMetrics = []metric{
 	{ours, "certificate_expiry_timestamp_seconds", gauge, "Unix time", "", "When a TLS certificate in use expires, by file and use: amqp, http, metrics or cluster for the first of a chain, and the same with -ca for the last of the CAs", several(certificateExpiry)},
 	{ours, "backup_last_success_timestamp_seconds", gauge, "Unix time", "", "When the cluster's last complete and verified backup with --keep began; absent before the first", several(lastBackupTime)},
 	{ours, "backup_interval_seconds", gauge, "seconds", "", "The value of --every of that backup; absent without it", several(backupInterval)},
-	{ours, "standby_point_timestamp_seconds", gauge, "Unix time", "", "When the last complete point that a standby has reported began, by standby and id; 0 before its first", ofStandbys(standbyPoint)},
-	{ours, "standby_interval_seconds", gauge, "seconds", "", "The standby's value of --interval", ofStandbys(standbyInterval)},
-	{ours, "standby_lacking_messages", gauge, "messages", "", "Messages that the standby's last round has not brought", ofStandbys(standbyLacking)},
-	{ours, "standby_failing", gauge, "", "", "1 while the standby reports an error", ofStandbys(standbyFailing)},
+	{ours, standbyreport.MetricPointTime, gauge, "Unix time", "", "When the last complete point that a standby has reported began, by standby and id; 0 before its first", ofStandbys(standbyPoint)},
+	{ours, standbyreport.MetricInterval, gauge, "seconds", "", "The standby's value of --interval", ofStandbys(standbyInterval)},
+	{ours, standbyreport.MetricLacking, gauge, "messages", "", "Messages that the standby's last round has not brought", ofStandbys(standbyLacking)},
+	{ours, standbyreport.MetricFailing, gauge, "", "", "1 while the standby reports an error", ofStandbys(standbyFailing)},
 	{ours, "recovery_segments", gauge, "files", "", "Segments replayed at startup", scalar(func(s *scrape) float64 { return float64(s.store.ReplayedSegments) })},
 	{ours, "recovery_records", gauge, "records", "", "Records replayed at startup", scalar(func(s *scrape) float64 { return float64(s.store.ReplayedRecords) })},
 	{ours, "recovery_seconds", gauge, "seconds", "", "Time taken to open the data directory at startup", scalar(func(s *scrape) float64 { return s.store.Recovery.Seconds() })},

@@ -162,7 +162,7 @@ var edits = []edit{
 	replace("amqpd/store/log.go", ">= sealSize", ">= simShrunk(sealSize, 128)"),
 	replace("amqpd/broker/internal/confirm/acks.go", "WritesPerGoroutine = 8", "WritesPerGoroutine = 2"),
 	replace("amqpd/store/commit_helpers.go", "< writeAheadSize", "< simShrunk(writeAheadSize, 256)"),
-	replace("amqpd/internal/standby/upkeep.go", "foldFiles = 10_000", "foldFiles = 8"),
+	replace("amqpd/internal/standby/room.go", "foldFiles = 10_000", "foldFiles = 8"),
 	replace("amqpd/queue/step.go", "stepEntries = 4096", "stepEntries = 4"),
 	replace("amqpd/queue/step.go", "= 4 << 20", "= 4 << 10"),
 	after("amqpd/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),

@@ -13,7 +13,7 @@ become standby docker-entrypoint.sh standby run /standby/points --metrics-listen
 SERVER[standby]=$!
 reported() { api node $login GET standbys | grep -q "\"name\":\"standby-b\".*\"state\":\"$1\""; }
 eventually reported current
-on node curl -fsS standby-b:15693/metrics | grep '^amqpd_standby_point_messages{standby="standby-b",.*} 1$' || fail "the standby's metrics lack the point"
+on node curl -fsS standby-b:15693/metrics | grep '^amqpd_standby_point_messages{.*standby="standby-b"} 1$' || fail "the standby's metrics lack the point"
 on node curl -fsS 127.0.0.1:15692/metrics | grep '^amqpd_standby_failing{standby="standby-b",.*} 0$' || fail "the node's metrics lack the standby"
 
 undo=$(on standby amqpd queue purge orders --yes 2>&1 | grep -o 'amqpd restore .*') || fail "the purge does not say how to undo it"
