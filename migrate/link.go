@@ -83,16 +83,9 @@ func dial(ctx context.Context, b broker, vhost string) (*link, error) {
 // ErrLogin means that a broker refuses a user name or password.
 var ErrLogin = errors.New("the user name or password is refused")
 
-// CheckLogin logs in to a target. The user needs no access to any virtual host.
-func CheckLogin(ctx context.Context, url string) error {
-	return checkLogin(ctx, broker{role: "target", url: url})
-}
-
-// CheckSource is CheckLogin for the source.
-func (m *Mover) CheckSource(ctx context.Context) error { return checkLogin(ctx, m.sourceBroker()) }
-
-func checkLogin(ctx context.Context, b broker) error {
-	l, err := dial(ctx, b, "/")
+// CheckLogin logs in to a broker, whose role is "source" or "target". The user needs no access to any virtual host.
+func CheckLogin(ctx context.Context, role, url string) error {
+	l, err := dial(ctx, broker{role: role, url: url}, "/")
 	switch {
 	case err == nil:
 		l.close()

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +23,10 @@ and read permission on the virtual hosts:
  3. Stop the publishers and consumers of RabbitMQ.
  4. Run the command. If it is interrupted, run it again.
  5. Point the clients at amqpd.
+
+To keep passwords off the command line, put the URLs into AMQPD_MIGRATE_FROM and
+AMQPD_MIGRATE_FROM_HTTP, or AMQPD_MIGRATE_TO and AMQPD_MIGRATE_TO_HTTP. Before it changes anything,
+the command verifies that the two URLs lead to one broker.
 
 Streams are copied, and stay on RabbitMQ too. If it has a listener for the stream protocol they are
 read there; --from-stream gives another address, or with "none" uses AMQP 0-9-1.
@@ -62,6 +68,12 @@ func migrateCommand() *cobra.Command {
 		if c.vhost != "" {
 			return usageError("migrate moves all virtual hosts, so it cannot obey a context with the virtual host %s", c.vhost)
 		}
+		for _, name := range []string{"from", "from-http", "to", "to-http"} {
+			if flags.Changed(name) && flags.Lookup(name).Value.String() == "" { // a variable must not stand in for it
+				return usageError("--%s is empty", name)
+			}
+		}
+		readURLVariables(&o)
 		if err := c.connect(); err != nil {
 			return err
 		}
@@ -79,4 +91,18 @@ func migrateCommand() *cobra.Command {
 		}
 		return c.report(result, "Moved %d messages.", messages)
 	})
+}
+
+// readURLVariables takes the URLs that the flags leave out from the environment. If a flag has chosen the direction, the
+// variables of the other direction do not count, so that the way back works in the shell that has moved in.
+func readURLVariables(o *migration.Options) {
+	movesIn, movesBack := o.From+o.FromHTTP != "", o.To+o.ToHTTP != ""
+	if !movesBack {
+		o.From = cmp.Or(o.From, os.Getenv("AMQPD_MIGRATE_FROM"))
+		o.FromHTTP = cmp.Or(o.FromHTTP, os.Getenv("AMQPD_MIGRATE_FROM_HTTP"))
+	}
+	if !movesIn {
+		o.To = cmp.Or(o.To, os.Getenv("AMQPD_MIGRATE_TO"))
+		o.ToHTTP = cmp.Or(o.ToHTTP, os.Getenv("AMQPD_MIGRATE_TO_HTTP"))
+	}
 }

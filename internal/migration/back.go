@@ -3,6 +3,7 @@ package migration
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/operation"
 	"amqpd/migrate"
 )
 
@@ -23,8 +25,10 @@ func (m *migration) connectBack(ctx context.Context, address string) error {
 	}
 	target, _ := url.Parse(m.To) // it has been checked
 	target.User = login
-	m.mover.Target, m.mover.Source = target.String(), "amqp://"+login.String()+"@"+address
-	password, _ := login.Password()
+	// The address is only what this node says of itself, and behind a port mapping it may lead to another broker, even to
+	// the target. So the source gets a password of its own, with which the mover can log in nowhere else.
+	password := rand.Text()
+	m.mover.Target, m.mover.Source = target.String(), "amqp://"+url.UserPassword(mover, password).String()+"@"+address
 	err = m.Put(nodeclient.Path("users", mover), object{"password": password, "tags": ""})
 	if err != nil {
 		return err
@@ -35,7 +39,12 @@ func (m *migration) connectBack(ctx context.Context, address string) error {
 			return err
 		}
 	}
-	if errors.Is(migrate.CheckLogin(ctx, m.mover.Target), migrate.ErrLogin) { // it may not use its internal users
+	err = migrate.CheckLogin(ctx, "target", m.mover.Target)
+	if err != nil && m.isUnverified {
+		return operation.Misused(fmt.Sprintf("%s seem to lead to two different brokers, because a user that was created over HTTP cannot log in (%v); "+
+			"nothing was changed. If that is one broker without internal users, give the user of --to all permissions", m.describeURLs(), err))
+	}
+	if errors.Is(err, migrate.ErrLogin) { // it may not use its internal users
 		m.mover.Target = m.To
 		fmt.Fprintf(m.Err, "Warning: the target does not let the user '%s' log in, so the user of --to publishes. It needs all permissions, "+
 			"and the tag impersonator for messages with another user_id\n", mover)
@@ -73,11 +82,6 @@ func (m *migration) nameStaying(exported []archive.Source) {
 			m.staying = append(m.staying, line)
 		}
 	}
-}
-
-// checkTarget fails unless --to and --to-http lead to a broker that lets their users in.
-func (m *migration) checkTarget(ctx context.Context) error {
-	return explainLogin(m.To, migrate.CheckLogin(ctx, m.To))
 }
 
 // urlUsers returns the names of the users in --to and --to-http.

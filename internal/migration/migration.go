@@ -65,6 +65,7 @@ type migration struct {
 	targetNodes    int
 	mover          migrate.Mover
 	policiesLocked bool            // the target refuses changes of operator policies
+	isUnverified   bool            // on the way back, only the mover's login can show that the target's URLs lead to one broker
 	streamListener string          // the source's address for the stream protocol, or "" to read over AMQP 0-9-1
 	admitted       map[string]bool // the virtual hosts of the target that the mover may use
 	streamCopies   []*streamCopy   // sorted by their keys
@@ -109,10 +110,6 @@ func (m *migration) connectAndRun() error {
 	m.mover = migrate.Mover{Source: m.From, Persist: m.IgnoreDeliveryLimit, ToRabbitMQ: m.back, StoredBytes: m.storedBytes}
 	if m.back {
 		m.source, m.target = m.Node, other
-		err = m.checkTarget(ctx)
-		if err != nil {
-			return err
-		}
 	}
 	err = m.run(ctx)
 	if errors.Is(err, context.Canceled) {
@@ -146,13 +143,13 @@ func (m *migration) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	err = m.checkOtherBroker(ctx)
+	if err != nil {
+		return err
+	}
 	m.from, err = settledInventory(ctx, m.source, statisticsTimeout)
 	if err != nil {
 		return fmt.Errorf("the source: %w", err)
-	}
-	err = m.checkSource(ctx)
-	if err != nil {
-		return err
 	}
 	m.policiesLocked = refusesOperatorPolicies(ctx, m.target)
 	definitions, err := m.exportDefinitions(ctx)
@@ -229,14 +226,6 @@ func hostOf(text, scheme string) string {
 		return ""
 	}
 	return u.Host
-}
-
-// checkSource fails if the source has queues, and --from does not lead to an AMQP listener that lets its user in.
-func (m *migration) checkSource(ctx context.Context) error {
-	if m.back || len(m.from.queues) == 0 {
-		return nil
-	}
-	return explainLogin(m.From, m.mover.CheckSource(ctx))
 }
 
 // explainLogin turns the result of a login at the other broker into the command's failure, or nil.
