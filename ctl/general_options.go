@@ -2,11 +2,8 @@ package ctl
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
-
-	"amqpd/internal/cli"
 )
 
 // RabbitMQ's tools accept their general options for every command, and ignore those that a command does not use. A person who
@@ -34,10 +31,7 @@ var refusesVhost = map[string]string{
 // checkGeneralOptions refuses or warns of the general options that the command cannot follow.
 func (c *call) checkGeneralOptions() error {
 	name := c.command.name()
-	if flag := cli.EmptyTargetFlag(c.own, c.sought()); flag != "" && os.Getenv("AMQPD_URL") != "" {
-		return fail(exitUsage, "--%s is empty; leave the flag out if you mean the cluster of AMQPD_URL", flag)
-	}
-	warnings := c.sought().IdleFlags()
+	var warnings []string
 	if c.own.Changed("vhost") && !c.command.obeysVhost() {
 		if instead, refused := refusesVhost[name]; refused {
 			return fail(exitUsage, "%s cannot be limited with --vhost, so nothing was changed; %s", name, instead)

@@ -114,7 +114,8 @@ const generalOptions = bold + "General options" + noBold + `
  -t, --timeout <seconds>  time limit for the command
      --data-dir <path>    the node's data directory (default AMQPD_DATA_DIR, or the usual places)
      --url <url>          management API of a remote node, as http://user:password@host:15672
-                          (default AMQPD_URL)`
+                          (default AMQPD_URL)
+     --context <name>     a saved context, only for amqpd ctl (default AMQPD_CONTEXT)`
 
 // overview lists a tool's commands.
 func overview(tool string) string {

@@ -23,14 +23,9 @@ func hasStatus(err error, status int) bool { return nodeclient.HasStatus(err, st
 // path builds a management API path, escaping each part as one segment.
 func path(parts ...string) string { return nodeclient.Path(parts...) }
 
-// sought returns what the flags say about the node.
-func (c *call) sought() nodeclient.Target {
-	return nodeclient.Target{Node: c.wanted, DataDir: c.dataDir, URL: c.url, Cookie: c.cookie, DialTimeout: c.timeout(0), Lenient: true}
-}
-
-// reach connects to the node named by the flags and the environment, or else to the local node.
+// reach connects to the target.
 func (c *call) reach() error {
-	client, err := c.sought().Find(c.ctx)
+	client, err := c.target.Find(c.ctx)
 	if failed := (*nodeclient.Unreachable)(nil); errors.As(err, &failed) {
 		c.nodeIsDown = failed.Down
 		return c.unreachable(asUsageFailure(err))
@@ -75,7 +70,7 @@ Most common reasons for this are:
  * It runs on another machine or in another container: name it with -n rabbit@host and give this command its cookie,
    or name its management API with --url http://user:password@host:15672
  * This user may not reach it: only root and the user that runs the node may`
-	return &failure{exitUnavailable, fmt.Sprintf(text, cmp.Or(c.wanted, "amqpd"), why)}
+	return &failure{exitUnavailable, fmt.Sprintf(text, cmp.Or(c.target.Node, "amqpd"), why)}
 }
 
 // asUsageFailure gives the error for a malformed URL the form of a usage failure. Other errors are unchanged.

@@ -10,20 +10,18 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"amqpd/internal/nodeclient"
 )
 
 // options holds the flags that every command takes.
 type options struct {
-	wanted        string // the target node; "" means whichever is found
 	vhost         string
 	quiet, silent bool
 	formatter     string
 	noHeaders     bool
 	seconds       int // timeout; 0 means none
 	help          bool
-	dataDir       string
-	url           string
-	cookie        string
 	pluginList    string
 	own           *pflag.FlagSet // all flags, including the command's own
 }
@@ -33,7 +31,7 @@ func (o *options) flags() *pflag.FlagSet {
 	fs := pflag.NewFlagSet("", pflag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.Usage = func() {}
-	fs.StringVarP(&o.wanted, "node", "n", "", "the target node")
+	nodeclient.AddFlags(fs)
 	fs.StringVarP(&o.vhost, "vhost", "p", "/", "the virtual host")
 	fs.BoolVarP(&o.quiet, "quiet", "q", false, "print only the result")
 	fs.BoolVarP(&o.silent, "silent", "s", false, "print only the result, without table headers")
@@ -41,10 +39,7 @@ func (o *options) flags() *pflag.FlagSet {
 	fs.BoolVar(&o.noHeaders, "no-table-headers", false, "omit table headers")
 	fs.IntVarP(&o.seconds, "timeout", "t", 0, "timeout in seconds")
 	fs.BoolVarP(&o.help, "help", "?", false, "show the command's help")
-	fs.StringVar(&o.dataDir, "data-dir", "", "the node's data directory")
-	fs.StringVar(&o.url, "url", "", "the management API of a remote node, http://user:password@host:15672")
 	fs.BoolP("longnames", "l", false, "has no effect: node names may always contain dots")
-	fs.StringVar(&o.cookie, "erlang-cookie", "", "the cluster's secret, for a node on another machine")
 	fs.StringVar(&o.pluginList, "enabled-plugins-file", "", "the list of enabled plugins")
 	return fs
 }

@@ -15,7 +15,7 @@ import (
 // nodeName returns the name of the target node, or a default if none is reachable.
 func (c *call) nodeName() string {
 	if c.node == nil && c.reach() != nil {
-		return cmp.Or(c.wanted, "amqpd")
+		return cmp.Or(c.target.Node, "amqpd")
 	}
 	return c.node.Node
 }

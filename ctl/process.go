@@ -27,9 +27,9 @@ func (c *call) order(what string) error { return c.orderAbout(what, "") }
 
 // orderAbout is like order, for an order that names another node.
 func (c *call) orderAbout(what, node string) error {
-	const only = "%s works only on the machine of %s, or with its cookie; not with --url"
+	const only = "%s works only on the machine of %s, or with its cookie; not with --url or a context"
 	if c.node.ViaPeer && c.node.Dir != "" {
-		direct, err := c.sought().ByCookie(c.ctx, c.node.Node)
+		direct, err := c.target.ByCookie(c.ctx, c.node.Node)
 		if err != nil {
 			return fail(exitUnavailable, only+"\n%v", c.command.name(), c.node.Node, err)
 		}
@@ -79,7 +79,7 @@ func stopUnreached(c *call, err error) error {
 	if !c.flag("idempotent") || !c.nodeIsDown {
 		return err
 	}
-	return c.say("Node %s is no longer running", cmp.Or(c.wanted, "amqpd"))
+	return c.say("Node %s is no longer running", cmp.Or(c.target.Node, "amqpd"))
 }
 
 // shutdown implements rabbitmqctl shutdown.
@@ -141,10 +141,10 @@ func forceReset(c *call) error {
 
 // forceBoot implements rabbitmqctl force_boot. The node's process need not be running.
 func forceBoot(c *call) error {
-	if c.url != "" && c.dataDir == "" { // a stopped node has no HTTP API, and the usual directories may belong to another node
-		return fail(exitUsage, "force_boot works only on the node's machine, so it cannot obey --url; name the node with --data-dir")
+	if c.target.URL != "" && c.target.DataDir == "" { // a stopped node has no HTTP API, and the usual directories may belong to another node
+		return fail(exitUsage, "force_boot works only on the node's machine, so it cannot obey a URL or a context; name the node with --data-dir")
 	}
-	dirs := c.sought().Dirs()
+	dirs := c.target.Dirs()
 	unreached := c.reach()
 	if unreached == nil {
 		if c.node.Running {

@@ -53,6 +53,7 @@ type call struct {
 	command *command
 	given   []string // the whole command line
 	args    []string // the positional arguments after the command's name
+	target  nodeclient.Target
 	node    *node
 
 	nodeIsDown bool // nothing listens in any place where the node was sought
@@ -110,7 +111,10 @@ func (c *call) run() error {
 	case c.command.maxArgs != anyNumber && n > c.command.maxArgs:
 		return c.misused("too many arguments.")
 	}
-	if c.command.needs != noNode || c.flag("online") { // with it, rabbitmq-plugins insists on a node
+	if err := c.chooseTarget(); err != nil {
+		return err
+	}
+	if c.needsNode() {
 		err = c.reach()
 		if err != nil && c.command.unreached != nil {
 			return c.command.unreached(c, err)
@@ -156,7 +160,7 @@ func (c *call) howTo() string {
 // withoutSecrets returns the command line for an error, which may end up in the log of a job. The cookie is hidden, and so
 // are all arguments after the first of a command that takes a password.
 func (c *call) withoutSecrets() []string {
-	secrets := []string{c.cookie}
+	secrets := []string{c.text("erlang-cookie")}
 	switch {
 	case strings.Contains(c.command.use, "<cleartext_password>"):
 		secrets = append(secrets, c.args...)

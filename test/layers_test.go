@@ -48,7 +48,7 @@ var layers = []layer{
 	{"internal/standbyreport", 3, nil},
 	{"internal/controlsocket", 3, nil},
 	{"internal/spelling", -1, nil},
-	{"internal/nodeclient", 2, nil},
+	{"internal/nodeclient", 2, []string{"github.com/spf13/pflag"}},
 	{"internal/terminal", 0, []string{"github.com/mattn/go-isatty", "golang.org/x/text/width"}},
 	{"mgmt", 8, []string{"github.com/klauspost/compress/zstd"}},
 	{"mgmt/metrics", 7, []string{"github.com/prometheus/", "github.com/klauspost/compress/gzip"}},

@@ -18,6 +18,7 @@ import (
 
 	"amqpd/internal/bench"
 	"amqpd/internal/exitcode"
+	"amqpd/internal/nodeclient"
 	"amqpd/internal/units"
 )
 
@@ -65,8 +66,10 @@ func benchCommand() *cobra.Command {
 	f.StringVar(&o.format, "format", "text", "text, json, markdown, or svg for a chart of the rates")
 	addScenarioFlags(f, &bench.Scenarios()[0])
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
-		if url := os.Getenv(benchURLVariable); url != "" && !f.Changed("url") {
-			o.url = url
+		if !f.Changed("url") {
+			if err := o.chooseURL(cmd.Context()); err != nil {
+				return exitcode.AsUsage(err)
+			}
 		}
 		list, err := chooseScenarios(names, f)
 		if err != nil {
@@ -189,4 +192,21 @@ func (o *benchOptions) run(ctx context.Context, brokers []bench.Runner, scenario
 		rows = append(rows, row)
 	}
 	return rows, nil
+}
+
+// chooseURL sets the broker of a run without --url. The default is localhost, which is wrong if the other commands go to another
+// cluster. That cluster's URL is usually the HTTP API's, and a load test is no thing to aim by a guess, so chooseURL fails then.
+func (o *benchOptions) chooseURL(ctx context.Context) error {
+	if url := os.Getenv(benchURLVariable); url != "" {
+		o.url = url
+		return nil
+	}
+	noFlags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	nodeclient.AddFlags(noFlags)
+	choice, err := nodeclient.Choose(ctx, nodeclient.Command{Flags: noFlags})
+	if err == nil && choice.URL != "" {
+		return fmt.Errorf("AMQPD_URL or a context names %s, but bench would load localhost; name the broker with --url or %s",
+			nodeclient.HidePasswords(choice.URL), benchURLVariable)
+	}
+	return err
 }

@@ -104,11 +104,11 @@ func (r *startRecord) exportVariables() {
 // node announces itself under its name. Setting the name, and not the directory, keeps --node working for other nodes.
 func aimAtContainerNode() {
 	record := runningNode()
-	if record == nil || os.Getenv("AMQPD_URL") != "" {
+	if record == nil || nodeclient.OverrulingVariable() != "" { // the person has named a target
 		return
 	}
 	if !slices.Contains(nodeclient.Target{}.Dirs(), record.DataDir) {
-		setIfEmpty("RABBITMQ_NODENAME", record.Name)
+		os.Setenv("RABBITMQ_NODENAME", record.Name)
 	}
 }
 

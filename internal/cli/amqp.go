@@ -61,13 +61,8 @@ func newAMQPCommand(cmd *cobra.Command, jsonUsage string, run action) *cobra.Com
 // openSession connects to the broker that the flags name.
 func (c *call) openSession() (*session, error) {
 	address := c.target.URL
-	if address == "" && c.target.DataDir == "" && c.target.Node == "" { // with those flags, connect decides what the variable means
-		address = os.Getenv("AMQPD_URL")
-	}
 	scheme, _, _ := strings.Cut(strings.ToLower(address), "://")
 	switch {
-	case c.vhost == "": // the library would take that for the virtual host /
-		return nil, usageError("--vhost is empty")
 	case scheme == "amqp" || scheme == "amqps":
 		return c.openByURL(address)
 	case address != "" && scheme != "http" && scheme != "https":
@@ -95,9 +90,6 @@ func (c *call) openByURL(address string) (*session, error) {
 	}
 	if !c.cmd.Flags().Changed("vhost") {
 		c.vhost = uri.Vhost
-	}
-	if c.target.Node != "" {
-		c.say("--node has no effect: the AMQP URL names the broker")
 	}
 	return c.dial(address)
 }

@@ -70,9 +70,6 @@ func (c *call) run(do action, args []string) error {
 
 // checkCommonFlags names the common flags that the command cannot obey.
 func (c *call) checkCommonFlags() error {
-	for _, warning := range c.target.IdleFlags() {
-		c.say("%s", warning)
-	}
 	switch {
 	case !c.cmd.Flags().Changed("vhost"):
 	case c.vhost == "": // an empty variable in a script must not choose another virtual host, or all of them
@@ -92,16 +89,6 @@ func (c *call) checkCommonFlags() error {
 func (c *call) isForWholeCluster() bool {
 	flag := c.cmd.Flags().Lookup("vhost") // some verbs of amqpd context lack it
 	return flag != nil && (flag.Hidden || c.vhost == "")
-}
-
-// useContext completes the target and the virtual host from a context, if the command line means one.
-func (c *call) useContext() error {
-	vhost, err := applyContext(c.cmd, &c.target, c.errOut)
-	c.isVhostGiven = c.cmd.Flags().Changed("vhost")
-	if vhost != "" && !c.isVhostGiven {
-		c.vhost, c.isVhostGiven = vhost, true
-	}
-	return err
 }
 
 // defaultVhost returns the only virtual host that the user can see, or else "/".

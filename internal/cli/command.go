@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -29,9 +28,9 @@ func Commands() []*cobra.Command {
 		exportCommand(),
 		forWholeCluster(nodeCommand()),
 		traceCommand(),
-		withoutCurrentContext(backupCommand()),
-		withoutCurrentContext(restoreCommand()),
-		forWholeCluster(withoutCurrentContext(migrateCommand())),
+		backupCommand(),
+		restoreCommand(),
+		forWholeCluster(migrateCommand()),
 		standbyCommand(),
 		contextCommand(),
 	}
@@ -110,7 +109,7 @@ func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	common := pflag.NewFlagSet("", pflag.ContinueOnError)
 	common.StringVarP(&c.vhost, "vhost", "p", "/", "the virtual host, by `name`, if not the context's or your only one")
 	common.BoolVar(&c.json, "json", false, "print JSON, with the fields of the HTTP API")
-	addTargetFlags(common, &c.target)
+	nodeclient.AddFlags(common)
 	addCommonFlags(cmd, common)
 	cmd.Flags().SortFlags = false
 	cmd.Annotations = map[string]string{annotation: "command"}
@@ -121,22 +120,16 @@ func newCommand(cmd *cobra.Command, run action) *cobra.Command {
 	cmd.SetFlagErrorFunc(flagError)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		return c.run(func(c *call, args []string) error {
-			if err := cmp.Or(c.checkCommonFlags(), c.useContext()); err != nil {
+			if err := c.checkCommonFlags(); err != nil {
+				return err
+			}
+			if err := c.chooseTarget(); err != nil {
 				return err
 			}
 			return run(c, args)
 		}, args)
 	}
 	return cmd
-}
-
-// addTargetFlags adds the flags that say where the node is.
-func addTargetFlags(flags *pflag.FlagSet, target *nodeclient.Target) {
-	flags.StringVarP(&target.Node, "node", "n", "", "the node to ask, by `name`")
-	flags.StringVar(&target.DataDir, "data-dir", "", "the data `directory` of a node on this machine (or AMQPD_DATA_DIR)")
-	flags.StringVar(&target.URL, "url", "", "the `URL` of a node, as in http://user:password@host:15672 (or AMQPD_URL)")
-	flags.StringVar(&target.Cookie, "erlang-cookie", "", "the cluster's `secret`, for a --node on another machine")
-	flags.String("context", "", "the saved context to use, by `name` (or AMQPD_CONTEXT)")
 }
 
 // addCommonFlags adds flags that the help lists apart from the command's own.

@@ -26,7 +26,7 @@ func TestCommands_FindTheNodeAndExplainMistakes(t *testing.T) {
 	local.fails("did you mean --json?", "queue", "list", "--jsno")
 	local.fails("put -- before a name", "queue", "list", "-x")
 	local.fails("one argument too many", "queue", "list", "a", "b")
-	local.fails("refused the login", "queue", "list", "--url", "http://management:wrong@"+local.Addr("http"))
+	(&testNode{t: t}).fails("refused the login", "queue", "list", "--url", "http://management:wrong@"+local.Addr("http"))
 	local.fails("cannot reach a node", "queue", "list", "--data-dir", t.TempDir())
 }
 

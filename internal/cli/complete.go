@@ -69,8 +69,8 @@ func (c *call) addCompletion() {
 func (c *call) complete(list completer, typed string) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), completionTimeout)
 	defer cancel()
-	c.ctx = ctx
-	if list == nil || c.useContext() != nil || c.connect() != nil {
+	c.ctx, c.errOut = ctx, io.Discard // a note would land in the middle of the command line
+	if list == nil || c.chooseTarget() != nil || c.connect() != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
 	defer c.node.Close()

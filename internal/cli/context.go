@@ -27,8 +27,9 @@ func contextCommand() *cobra.Command {
 read. The commands use the current context, unless a flag or a variable names a node. --context or
 AMQPD_CONTEXT chooses another one.
 
-backup, restore, migrate and standby run, promote and switch use only the context of --context.
-amqpd ctl, RabbitMQ's tools and the server never use one.`,
+Timers and scripts run ctl, backup, restore, migrate and standby run. So if the current context
+leads away from the node of this machine, these commands ask you to choose with a flag, unless they
+only show something. RabbitMQ's tools and the server never use a context.`,
 		Example: `  amqpd context add prod --url https://mq.example.com:15671 --user ann --vhost shop
   amqpd context use prod
   amqpd context list`,
@@ -36,7 +37,7 @@ amqpd ctl, RabbitMQ's tools and the server never use one.`,
 }
 
 // newContextCommand is newCommand for a command that only works on the file, and so takes no flags that name a node.
-func newContextCommand(cmd *cobra.Command, run func(c *call, file *contextFile, args []string) error) *cobra.Command {
+func newContextCommand(cmd *cobra.Command, run func(c *call, file *nodeclient.ContextFile, args []string) error) *cobra.Command {
 	c := &call{cmd: cmd}
 	cmd.Annotations = map[string]string{annotation: "command"}
 	cmd.Args = checkArguments
@@ -45,7 +46,7 @@ func newContextCommand(cmd *cobra.Command, run func(c *call, file *contextFile, 
 	cmd.ValidArgsFunction = completeContexts
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		return c.run(func(c *call, args []string) error {
-			file, err := readContexts()
+			file, err := nodeclient.ReadContexts()
 			if err != nil {
 				return err
 			}
@@ -56,16 +57,16 @@ func newContextCommand(cmd *cobra.Command, run func(c *call, file *contextFile, 
 }
 
 func completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	file, err := readContexts()
+	file, err := nodeclient.ReadContexts()
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return slices.DeleteFunc(file.names(), func(name string) bool { return !isSafeToComplete(name) }), cobra.ShellCompDirectiveNoFileComp
+	return slices.DeleteFunc(file.Names(), func(name string) bool { return !isSafeToComplete(name) }), cobra.ShellCompDirectiveNoFileComp
 }
 
 // contextAdd holds the flags of amqpd context add.
 type contextAdd struct {
-	savedContext
+	nodeclient.Context
 	unchecked bool
 }
 
@@ -86,7 +87,7 @@ from standard input, and tries the login. It does not change which context is th
 	return newContextCommand(cmd, a.run)
 }
 
-func (a *contextAdd) run(c *call, file *contextFile, args []string) error {
+func (a *contextAdd) run(c *call, file *nodeclient.ContextFile, args []string) error {
 	name := args[0]
 	u, err := url.Parse(a.URL)
 	switch {
@@ -113,11 +114,11 @@ func (a *contextAdd) run(c *call, file *contextFile, args []string) error {
 			return fmt.Errorf("the context was not saved, unless you add --no-check: %w", err)
 		}
 	}
-	file.Contexts[name] = a.savedContext
-	if err := file.write(); err != nil {
+	file.Contexts[name] = a.Context
+	if err := file.Write(); err != nil {
 		return err
 	}
-	c.println("Saved the context %q in %s.", name, file.path)
+	c.println("Saved the context %q in %s.", name, file.Path)
 	if file.Current != name {
 		c.say("To make it the current one: amqpd context use %s", name)
 	}
@@ -138,7 +139,7 @@ func portable(u *url.URL) string {
 
 // check tries the login and the virtual host.
 func (a *contextAdd) check(c *call) error {
-	c.target, c.vhost, c.isVhostGiven = nodeclient.Target{URL: a.withLogin()}, cmp.Or(a.Vhost, "/"), true
+	c.target, c.vhost, c.isVhostGiven = nodeclient.Target{URL: a.WithLogin()}, cmp.Or(a.Vhost, "/"), true
 	if err := c.connect(); err != nil || a.Vhost == "" {
 		return err
 	}
@@ -186,20 +187,20 @@ func contextUseCommand() *cobra.Command {
   amqpd context use --none     # use the node on this machine again`,
 	}
 	cmd.Flags().BoolVar(&none, "none", false, "have no current context")
-	return newContextCommand(cmd, func(c *call, file *contextFile, args []string) error {
+	return newContextCommand(cmd, func(c *call, file *nodeclient.ContextFile, args []string) error {
 		if none == (len(args) == 1) {
 			return usageError("give either the name of a context or --none")
 		}
 		result := "There is no current context now, so commands look for a node on this machine."
 		file.Current = ""
 		if !none {
-			chosen, err := file.find(args[0])
+			chosen, err := file.Find(args[0])
 			if err != nil {
 				return err
 			}
 			file.Current, result = args[0], fmt.Sprintf("Commands now go to %s, as the user %s.", chosen.URL, chosen.User)
 		}
-		if err := file.write(); err != nil {
+		if err := file.Write(); err != nil {
 			return err
 		}
 		c.println("%s", result)
@@ -210,10 +211,7 @@ func contextUseCommand() *cobra.Command {
 
 // warnOfOverruling says if a variable keeps the commands of this shell from using the current context.
 func (c *call) warnOfOverruling() {
-	variable := overrulingVariable()
-	if variable == "" && os.Getenv("AMQPD_CONTEXT") != "" {
-		variable = "AMQPD_CONTEXT"
-	}
+	variable := nodeclient.OverrulingVariable()
 	if variable != "" {
 		c.say("Warning: the variable %s is set, and wins over the current context.", variable)
 	}
@@ -223,9 +221,9 @@ func contextListCommand() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{Use: "list", Short: "List the contexts, without their passwords", Example: "  amqpd context list"}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	return newContextCommand(cmd, func(c *call, file *contextFile, _ []string) error {
+	return newContextCommand(cmd, func(c *call, file *nodeclient.ContextFile, _ []string) error {
 		table, list := terminal.NewTable("", "NAME", "URL", "USER", "VIRTUAL HOST"), []object{}
-		for _, name := range file.names() {
+		for _, name := range file.Names() {
 			saved, mark := file.Contexts[name], ""
 			if name == file.Current {
 				mark = "*"
@@ -248,8 +246,8 @@ func contextListCommand() *cobra.Command {
 
 func contextDeleteCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Forget a context and its password", Example: "  amqpd context delete prod"}
-	return newContextCommand(cmd, func(c *call, file *contextFile, args []string) error {
-		if _, err := file.find(args[0]); err != nil {
+	return newContextCommand(cmd, func(c *call, file *nodeclient.ContextFile, args []string) error {
+		if _, err := file.Find(args[0]); err != nil {
 			return err
 		}
 		delete(file.Contexts, args[0])
@@ -257,7 +255,7 @@ func contextDeleteCommand() *cobra.Command {
 		if wasCurrent {
 			file.Current = ""
 		}
-		if err := file.write(); err != nil {
+		if err := file.Write(); err != nil {
 			return err
 		}
 		c.println("Deleted the context %q.", args[0])

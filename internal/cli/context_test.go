@@ -42,12 +42,20 @@ func TestContexts(t *testing.T) {
 	staging.fails("excludes --url and --data-dir", "queue", "list", "--context", "prod")
 	person.fails("--url is empty", "queue", "purge", "shop", "--yes", "--url", "")
 	t.Chdir(t.TempDir())
-	person.fails("no node runs here", "backup", "file") // a timer's backup must not follow the current context
-	person.fails("administrator", "backup", "file", "--context", "prod")
+	person.fails("administrator", "backup", "file") // this machine has no node that a timer could mean
+	if err := os.Symlink(prod.dir, "amqpd-data"); err != nil {
+		t.Fatal(err)
+	}
+	person.fails("virtual host shop), or this machine's node", "backup", "file") // the same cluster, but only a part of it
+	person.ok("context", "use", "staging")
+	person.fails("choose with --context staging", "backup", "file") // another cluster, whose node has the same name
+	person.ok("context", "use", "prod")
 
 	t.Setenv("AMQPD_CONTEXT", "staging")
 	contains(t, person.ok("queue", "list").out, "lab classic")
 	t.Setenv("AMQPD_DATA_DIR", staging.dir)
+	person.fails("AMQPD_CONTEXT and AMQPD_DATA_DIR both name the target", "queue", "list")
+	t.Setenv("AMQPD_CONTEXT", "")
 	contains(t, person.ok("queue", "list").out, "plain classic")
 	contains(t, person.ok("queue", "list", "--context", "prod").out, "shop classic")
 	listed := person.ok("context", "list")

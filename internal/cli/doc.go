@@ -7,7 +7,7 @@
 //	command.go   the list of commands, their common flags, and the checks of their arguments
 //	operation.go what backup, restore and migrate add to that: a timeout, quiet output, and finer exit codes
 //	call.go      one run of a command: its connection, its requests and its output
-//	context_file.go  the saved contexts, and which of flags, variables and contexts names the node
+//	target.go    how a command gets its node and its virtual host from nodeclient.Choose
 //	errors.go    errors as sentences that name the object and the remedy
 //	confirm.go   the question before a loss, with --yes and --dry-run
 //	help.go      the flags in a command's help

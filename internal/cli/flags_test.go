@@ -146,7 +146,7 @@ func TestFlags_WinOverVariables(t *testing.T) {
 	t.Setenv("AMQPD_URL", farURL)
 	contains(t, near.fails("no terminal", "queue", "purge", "q").errOut, "(cluster staging, virtual host /)")
 	contains(t, near.ok("queue", "purge", "q", "--yes").out, `Purged the queue "q". (cluster staging, virtual host /)`)
-	near.fails("give only one of these flags", "queue", "purge", "q", "--yes", "--url", farURL)
+	near.fails("give only one of the two", "queue", "purge", "q", "--yes", "--url", farURL)
 	t.Chdir(t.TempDir())
 	if err := os.Symlink(near.dir, "amqpd-data"); err != nil { // one of the places where a command looks for a node
 		t.Fatal(err)

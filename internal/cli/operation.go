@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/exitcode"
+	"amqpd/internal/nodeclient"
 	"amqpd/internal/operation"
 	"amqpd/internal/units"
 )
@@ -44,7 +45,7 @@ func newOperation(cmd *cobra.Command, vhostUsage string, action func(c *operatio
 	vhost.Usage, vhost.DefValue = vhostUsage, ""
 	_ = vhost.Value.Set("") // a string flag takes any value
 	cmd.Flags().Lookup("json").Usage = "print the result as JSON, and the plan on standard error"
-	return cmd
+	return withTarget(nodeclient.Scripted, cmd)
 }
 
 // connect connects the operation to the node, and warns if the node has no majority.

@@ -125,7 +125,7 @@ func TestPublish_RefusesMistakesInTheCommandLine(t *testing.T) {
 		"of the form name=text":     {"q", "x", "--header", "a"},
 		"is no JSON":                {"q", "x", "--header", "a:=b"},
 		"no valid value of the":     {"q", "x", "--header", `a:={"int8":300}`},
-		"give a duration":                {"q", "x", "--expiration", "-1"},
+		"give a duration":           {"q", "x", "--expiration", "-1"},
 		"must begin with http://":   {"q", "x", "--url", "localhost:5672"},
 		"there is no virtual host":  {"q", "x", "--vhost", "none"},
 		"with special characters p": {"q", "x", "--url", "amqp://user:se cret@host"},

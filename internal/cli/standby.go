@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +31,8 @@ func standbyCommand() *cobra.Command {
 		Example: `  amqpd standby run copy --url http://standby:secret@site-a:15672
   amqpd standby status copy
   amqpd standby promote copy --url http://admin:secret@site-b:15672`,
-	}, forWholeCluster(withoutCurrentContext(standbyRunCommand())), standbyStatusCommand(), forWholeCluster(withoutCurrentContext(standbyPromoteCommand())), forWholeCluster(withoutCurrentContext(standbySwitchCommand())),
+	}, forWholeCluster(withTarget(nodeclient.Scripted, standbyRunCommand())), standbyStatusCommand(),
+		forWholeCluster(withTarget(nodeclient.FlagsOnly, standbyPromoteCommand())), forWholeCluster(withTarget(nodeclient.FlagsOnly, standbySwitchCommand())),
 		forWholeCluster(standbyCloseCommand()), forWholeCluster(standbyReopenCommand()))
 }
 
@@ -134,19 +134,15 @@ func (s *standbyRun) run(c *call, args []string) (err error) {
 	return follower.Close()
 }
 
-// severalTargets returns the nodes that the flags or AMQPD_URL name, for a command that takes a list of URLs.
+// severalTargets returns the nodes of the target, for a command that takes a list of URLs.
 func (c *call) severalTargets() ([]nodeclient.Target, error) {
-	urls := c.target.URL
-	if c.target.DataDir == "" && c.target.Node == "" {
-		urls = cmp.Or(urls, os.Getenv("AMQPD_URL"))
-	}
-	if urls == "" {
+	if c.target.URL == "" {
 		return []nodeclient.Target{c.target}, nil
 	}
 	if c.target.Node != "" {
-		return nil, usageError("--url names the nodes for this command, so it excludes --node")
+		return nil, usageError("the URLs name the nodes for this command, so they exclude --node and RABBITMQ_NODENAME")
 	}
-	targets, err := standby.ParseURLs(urls)
+	targets, err := standby.ParseURLs(c.target.URL)
 	if errors.Is(err, nodeclient.ErrBadURL) {
 		return nil, usageError("%v", err)
 	}

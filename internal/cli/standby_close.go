@@ -99,7 +99,7 @@ func (s *standbyClose) close(c *call) error {
 // names the cluster by its addresses.
 func (s *standbyClose) fence(c *call, targets []nodeclient.Target) error {
 	addresses := addressesOf(targets)
-	if !slices.ContainsFunc(targetFlags, c.cmd.Flags().Changed) { // after a promotion, a variable or the current context may name the new site
+	if !slices.ContainsFunc(nodeclient.Flags, c.cmd.Flags().Changed) { // after a promotion, a variable or the current context may name the new site
 		return usageError("--wait needs a flag that names the old site: --url, --context, --node or --data-dir")
 	}
 	c.where = place("at "+addresses, "all virtual hosts")

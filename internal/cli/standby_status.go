@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/nodeclient"
 	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
 )
@@ -39,18 +40,15 @@ With --queue it shows that queue's depth over time. The row before a drop has th
 	cmd.Flags().StringVar(&s.queue, "queue", "", "show the depth of the queue with this `name` in --vhost")
 	cmd.Flags().BoolVar(&s.all, "all", false, "with --queue, show every change of the depth")
 	newCommand(cmd, s.run)
-	for _, name := range targetFlags {
+	for _, name := range append(slices.Clone(nodeclient.Flags), "erlang-cookie") {
 		cmd.Flags().Lookup(name).Hidden = true
 	}
 	cmd.Flags().Lookup("json").Usage = "print JSON"
 	return cmd
 }
 
-// targetFlags are the flags of addTargetFlags.
-var targetFlags = []string{"node", "data-dir", "url", "context"}
-
 func (s *standbyStatus) run(c *call, args []string) error {
-	c.warnOfIdleFlags("the command reads only the directory", targetFlags...)
+	c.warnOfIdleFlags("the command reads only the directory", nodeclient.Flags...)
 	if s.queue != "" {
 		return s.showDepths(c, args[0])
 	}

@@ -46,9 +46,9 @@ type newSite struct {
 
 // withNamedTarget corrects the help of a command that calls connectToNewSite, which reads no variables.
 func withNamedTarget(cmd *cobra.Command) *cobra.Command {
-	for _, name := range targetFlags {
+	for _, name := range nodeclient.Flags {
 		flag := cmd.Flags().Lookup(name)
-		flag.Usage, _, _ = strings.Cut(flag.Usage, " (or AMQPD_")
+		flag.Usage, _, _ = strings.Cut(flag.Usage, " (or ")
 	}
 	return cmd
 }

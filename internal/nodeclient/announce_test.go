@@ -113,13 +113,30 @@ func TestFind_NoOtherNodeWhenTheNamedOneIsDown(t *testing.T) {
 	emptyMachine(t)
 	t.Setenv("RABBITMQ_NODENAME", "second")
 	kill := startNode(t, "first@host", "data")
-	if strict, lenient := found(t, Target{}), found(t, Target{Lenient: true}); !strings.Contains(strict, "the node here is") || lenient != "first@host" {
-		t.Errorf("a command finds %s, and one of RabbitMQ's tools %s", strict, lenient)
+	if got := found(t, Target{}); !strings.Contains(got, "the node here is") {
+		t.Errorf("a command finds %s", got)
 	}
 	kill()
 	startNode(t, "amqpd@node1", "amqpd-cluster/node1")
-	if got := found(t, Target{Lenient: true}); !strings.Contains(got, "the node here is") {
-		t.Errorf("one of RabbitMQ's tools finds %s", got)
+	if got := found(t, Target{}); !strings.Contains(got, "the node here is") {
+		t.Errorf("beside a local cluster, a command finds %s", got)
+	}
+}
+
+func TestFind_TheNameInTheShellFileCountsOnceTheNodeHasData(t *testing.T) {
+	emptyMachine(t)
+	startNode(t, "other@host", "amqpd-data")
+	if err := os.WriteFile(os.Getenv(rabbitenv.FileVariable), []byte("NODENAME=rabbit\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := found(t, Target{}); got != "other@host" {
+		t.Errorf("with the file of a RabbitMQ, a command finds %s", got)
+	}
+	if err := errors.Join(os.Mkdir("data", 0o700), os.WriteFile("data/FORMAT", nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if got := found(t, Target{}); !strings.Contains(got, "the node here is") {
+		t.Errorf("with the file of a stopped node, a command finds %s", got)
 	}
 }
 

@@ -1,6 +1,7 @@
 // Package nodeclient finds a running node and calls its management API. The commands of package ctl and
 // of internal/cli share it, so that they take the same flags and variables to mean the same node.
 //
+// Choose (choose.go) turns flags, variables and saved contexts (contexts.go) into a Target, and Target.Find connects to it.
 // A node is reached in one of three ways, which all carry the same HTTP requests:
 //
 //	socket.go   the socket in the node's data directory, for root and the node's user

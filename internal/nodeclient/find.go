@@ -29,31 +29,20 @@ var ErrBadURL = errors.New("--url must be of the form http://user:password@host:
 // errOtherNode means that a node has answered, but that no member of its cluster has the wanted name.
 var errOtherNode = errors.New("the node here is")
 
-// Target is what the command line says about the node. The environment supplies what the command line leaves open, and a
-// flag wins over every variable: with DataDir or URL, no variable can lead to another node.
+// Target says where a node is. A command gets its Target from Choose. The empty Target stands for the node of this machine.
 type Target struct {
 	Node        string // "" means whichever node is found
 	DataDir     string
 	URL         string
 	Cookie      string        // the cluster's secret
 	DialTimeout time.Duration // for the cluster port; 0 means the default
-	// Lenient accepts the node in one of the usual places even if RABBITMQ_NODENAME names another, which is not running. Scripts
-	// rely on that in RabbitMQ's tools.
-	Lenient bool
 
-	withoutVariables bool // AMQPD_URL and AMQPD_DATA_DIR lead to a cluster that lacks the node of the command line
+	isFromVariables bool // no flag has named the node
+	// first is the cluster of AMQPD_URL or AMQPD_DATA_DIR, if the only flag is --node. Find looks for the node there first.
+	first *Target
 }
 
-// IdleFlags returns a warning for each flag that has no effect beside the others.
-func (t Target) IdleFlags() (warnings []string) {
-	if t.URL != "" && t.DataDir != "" {
-		warnings = append(warnings, "--data-dir has no effect: --url names the node")
-	}
-	if t.URL != "" && t.Cookie != "" {
-		warnings = append(warnings, "--erlang-cookie has no effect: the user in --url logs in")
-	}
-	return warnings
-}
+func (t Target) isEmpty() bool { return t.Node == "" && t.searches() }
 
 // Unreachable is the error of Find.
 type Unreachable struct {
@@ -67,38 +56,21 @@ func (u *Unreachable) Error() string { return u.Cause.Error() }
 // Unwrap returns the cause.
 func (u *Unreachable) Unwrap() error { return u.Cause }
 
-// Find connects to the node that the target and the environment name, or else to the local node.
-// The node's broker need not be running.
+// Find connects to the target's node, whose broker need not be running. If that node is down, Find fails.
 func (t Target) Find(ctx context.Context) (*Client, error) {
-	n, err := t.find(ctx)
-	switch {
-	case err == nil && t.URL != "" && t.DataDir != "":
-		if conflict := t.checkSameCluster(ctx, n); conflict != nil {
-			n.Close()
-			return nil, &Unreachable{Cause: conflict}
-		}
-	case (errors.Is(err, errOtherNode) || (errors.Is(err, ErrBadURL) && t.Node != "")) && t.URL == "" && t.DataDir == "" && !t.searches():
-		t.withoutVariables = true
-		if elsewhere, failed := t.find(ctx); failed == nil {
+	if t.first == nil {
+		return t.find(ctx)
+	}
+	inCluster, anywhere := t, t
+	inCluster.URL, inCluster.DataDir, anywhere.first = t.first.URL, t.first.DataDir, nil
+	n, err := inCluster.find(ctx)
+	if errors.Is(err, errOtherNode) || errors.Is(err, ErrBadURL) { // the flag wins over the variables
+		elsewhere, failed := anywhere.find(ctx)
+		if failed == nil {
 			return elsewhere, nil
 		}
 	}
 	return n, err
-}
-
-// checkSameCluster fails if a node runs in the data directory that is not in the cluster of the URL. Nobody can tell which
-// of the two clusters the person means.
-func (t Target) checkSameCluster(ctx context.Context, byURL *Client) error {
-	here, err := local(ctx, t.DataDir, true)
-	if err != nil {
-		return nil //nolint:nilerr // only the URL leads to a node
-	}
-	defer here.Close()
-	probe := &Client{Identity: byURL.Identity, Base: byURL.Base, http: byURL.http}
-	if errors.Is(probe.selectTarget(ctx, here.Node), errOtherNode) {
-		return fmt.Errorf("--url leads to %s, and --data-dir to %s; give only one of these flags", byURL.Node, here.Node)
-	}
-	return nil
 }
 
 // find tries the places in their order.
@@ -111,7 +83,7 @@ func (t Target) find(ctx context.Context) (*Client, error) {
 		for _, where := range places {
 			n, err := where(ctx)
 			if err == nil {
-				err = n.selectTarget(ctx, t.required(n))
+				err = n.selectTarget(ctx, t.required())
 			}
 			switch {
 			case errors.Is(err, fs.ErrNotExist):
@@ -134,8 +106,14 @@ func (t Target) find(ctx context.Context) (*Client, error) {
 	if n := try(t.places()); n != nil {
 		return n, nil
 	}
-	if n := try(t.clusterPort()); n != nil {
-		return n, nil
+	isContradicted := t.DataDir != "" && errors.Is(failed, errOtherNode) // the directory and the name lead to two clusters
+	if !isContradicted {
+		if n := try(t.clusterPort()); n != nil {
+			return n, nil
+		}
+	}
+	if t.isFromVariables && t.Node != "" { // a variable is easily forgotten
+		failed = errors.Join(fmt.Errorf("%s names %s", nodeVariable, t.Node), cmp.Or(failed, errors.New("no such node runs here")))
 	}
 	if failed == nil {
 		failed = errors.New("no node runs here; looked for its data directory in " + strings.Join(t.Dirs(), " or "))
@@ -150,21 +128,31 @@ func (t Target) find(ctx context.Context) (*Client, error) {
 	return nil, &Unreachable{Cause: failed, Down: down}
 }
 
-// name returns the name of the node that is wanted, or "".
+// nameVariables are RabbitMQ's variable for the node's name, and Bitnami's.
+var nameVariables = []string{nodeVariable, "RABBITMQ_NODE_NAME"}
+
+// name returns the name of the node that is wanted, or "". The node of this machine has the name that it is configured with.
 func (t Target) name() string {
-	if t.Node != "" || t.DataDir != "" || t.url() != "" {
+	if !t.isEmpty() {
 		return t.Node
 	}
-	return rabbitenv.Get("RABBITMQ_NODENAME", "RABBITMQ_NODE_NAME") // the second is Bitnami's
+	return rabbitenv.Get(nameVariables...)
 }
 
-// required returns the name that a node which the search has found, or a member of its cluster, must have. A name from
-// rabbitmq-env.conf is only a preference, because that file may belong to a RabbitMQ on the same machine.
-func (t Target) required(found *Client) string {
-	if t.Node != "" || !t.searches() || (t.Lenient && !slices.Contains(localClusterDirs, found.Dir)) {
-		return t.Node
+// required returns the node name that the search must match, or "" if any node will do. rabbitmq-env.conf may belong to a
+// RabbitMQ on the same machine, so a name in that file counts only if amqpd has data where the file puts it.
+func (t Target) required() string {
+	isInEnvironment := slices.ContainsFunc(nameVariables, func(name string) bool { return os.Getenv(name)+os.Getenv(name+"_FILE") != "" })
+	if !t.isEmpty() || isInEnvironment || holdsNode(t.Dirs()[0]) {
+		return t.name()
 	}
-	return rabbitenv.Environment()["RABBITMQ_NODENAME"]
+	return ""
+}
+
+// holdsNode reports whether a node has its data in dir. That node need not be running.
+func holdsNode(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "FORMAT"))
+	return dir != "" && err == nil
 }
 
 // provesAbsence reports whether the error of one place means that no node runs there. A node of this machine would have answered on
@@ -172,37 +160,23 @@ func (t Target) required(found *Client) string {
 func (t Target) provesAbsence(err error) bool {
 	_, host, _ := strings.Cut(t.name(), "@")
 	own, _ := os.Hostname()
-	isLocal := t.Node == "" && (host == "localhost" || sameNode(host, own))
+	isLocal := (t.Node == "" || t.isFromVariables) && (host == "localhost" || sameNode(host, own))
 	return errors.Is(err, syscall.ECONNREFUSED) || (isLocal && errors.Is(err, errNoCookie))
 }
 
-// url returns the URL of the node's management API, or "".
-func (t Target) url() string { return cmp.Or(t.URL, t.variable("AMQPD_URL")) }
-
-// dataDir returns the node's data directory, or "".
-func (t Target) dataDir() string { return cmp.Or(t.DataDir, t.variable("AMQPD_DATA_DIR")) }
-
-// variable returns the value of a variable that says where the node is, or "" if a flag overrules the variable.
-func (t Target) variable(name string) string {
-	if t.URL != "" || t.DataDir != "" || t.withoutVariables {
-		return ""
-	}
-	return os.Getenv(name)
-}
-
 // searches reports whether the node is to be sought on this machine, because nothing says where the node is.
-func (t Target) searches() bool { return t.url() == "" && t.dataDir() == "" }
+func (t Target) searches() bool { return t.URL == "" && t.DataDir == "" }
 
 // place is one way to reach a node.
 type place func(context.Context) (*Client, error)
 
 // places returns the URL, or else the sockets on this machine, in the order in which they are tried.
 func (t Target) places() []place {
-	if t.url() != "" {
-		return []place{func(ctx context.Context) (*Client, error) { return Remote(ctx, t.url()) }}
+	if t.URL != "" {
+		return []place{func(ctx context.Context) (*Client, error) { return Remote(ctx, t.URL) }}
 	}
 	dirs := t.Dirs()
-	if t.searches() {
+	if t.searches() && t.ownDir() == "" {
 		dirs = slices.Concat(dirs, localClusterDirs)
 	}
 	var list []place
@@ -217,7 +191,7 @@ func (t Target) places() []place {
 
 // clusterPort returns the last resort for a name with a host, or nothing.
 func (t Target) clusterPort() []place {
-	if t.url() != "" || !strings.Contains(t.name(), "@") {
+	if t.URL != "" || !strings.Contains(t.name(), "@") {
 		return nil
 	}
 	return []place{func(ctx context.Context) (*Client, error) { return t.ByCookie(ctx, t.name()) }}
@@ -225,14 +199,35 @@ func (t Target) clusterPort() []place {
 
 // Dirs returns the candidate data directories.
 func (t Target) Dirs() []string {
-	if dir := t.dataDir(); dir != "" {
+	if t.first != nil && t.first.DataDir != "" {
+		return []string{t.first.DataDir}
+	}
+	if dir := cmp.Or(t.DataDir, t.ownDir()); dir != "" {
 		return []string{dir}
 	}
-	// The same variables have set the node's data directory.
-	if dir := rabbitenv.Get("RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE"); dir != "" {
-		return append([]string{filepath.Join(dir, "amqpd")}, defaultDirs...)
+	if dir := configuredDir(); dir != "" {
+		return append([]string{dir}, defaultDirs...)
 	}
 	return defaultDirs
+}
+
+// ownDir returns configuredDir if a node has its data there, and no name can lead the search to the right node. Otherwise it
+// returns "". While that node is down, a command must not take the node in the next of the usual places.
+func (t Target) ownDir() string {
+	dir := configuredDir()
+	if t.Node != "" || !holdsNode(dir) {
+		return ""
+	}
+	return dir
+}
+
+// configuredDir returns the data directory that RabbitMQ's variables give a node, or "".
+func configuredDir() string {
+	dir := rabbitenv.Get("RABBITMQ_MNESIA_DIR", "RABBITMQ_MNESIA_BASE")
+	if dir == "" {
+		return ""
+	}
+	return filepath.Join(dir, "amqpd")
 }
 
 // means reports whether a name that the user has given fits a node. A name without a host matches any host, and "" any node.
