@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"amqpd/disk"
@@ -239,6 +240,9 @@ func (f *Follower) Round(ctx context.Context, withTable bool) (Point, error) {
 			return err
 		})
 	})
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, errVolumeFull) {
+		err = errVolumeFull
+	}
 	f.unheld++
 	if err != nil || point.Complete || point.Lacking > 0 {
 		f.unheld = 0

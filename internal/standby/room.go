@@ -2,10 +2,8 @@ package standby
 
 import (
 	"errors"
-	"fmt"
 
 	"amqpd/disk"
-	"amqpd/internal/terminal"
 )
 
 // Files can only be removed after a fold, and a fold needs room. The rules of this file keep a volume that fills up from
@@ -20,7 +18,9 @@ const (
 	reserveShare = 20
 )
 
-var errVolumeFull = errors.New("the standby's volume is full")
+// errVolumeFull names no file and no size, so that the log has it once, and not for each round.
+var errVolumeFull = errors.New("the standby's volume is full. Rounds go on when old points have expired or the backlog has left; " +
+	"or else enlarge the volume, or shorten --keep")
 
 // freeBytes returns the room on the directory's volume. A volume that does not say counts as large.
 func freeBytes(dir string) int64 {
@@ -46,6 +46,5 @@ func (r *round) checkReserve(free int64) error {
 	if free >= r.before.filesBytes/reserveShare || r.index.Messages <= r.before.Messages/2 {
 		return nil
 	}
-	return fmt.Errorf("%w: it has %s free. Rounds go on when old points have expired or the backlog has left; "+
-		"or else enlarge the volume, or shorten --keep", errVolumeFull, terminal.Size(free))
+	return errVolumeFull
 }
