@@ -121,6 +121,7 @@ type transfer struct {
 	copiedAhead     map[uint64]bool   // by sequence number: copies that arrived behind a refused one, and so are not repeated
 	headers         *handling.Rules   // of the source, in this step
 	stayed          map[uint64]uint64 // by group: the sequence number of its first message that stays in the source
+	groupDue        map[uint64]int64  // by group: the latest due time of its messages so far, if that was in the future
 	wake            chan struct{}     // capacity 1; signals a change of state
 
 	mu   sync.Mutex
@@ -179,7 +180,8 @@ func (a *Agent) newTransfer(ch *channel, ask TransferRequest, trial bool) (*tran
 	}
 	x := &transfer{
 		table: &a.b.transfers, agent: a, q: here, request: ask, match: match, trial: trial,
-		wake: make(chan struct{}, 1), stayed: map[uint64]uint64{}, copiedAhead: map[uint64]bool{}, room: peekMax,
+		wake: make(chan struct{}, 1), stayed: map[uint64]uint64{}, room: peekMax,
+		copiedAhead: map[uint64]bool{}, groupDue: map[uint64]int64{},
 		view: TransferView{
 			TransferRequest: ask, Vhost: a.vhost.name, User: a.user.Name, State: TransferRunning, Started: time.Now(),
 		},

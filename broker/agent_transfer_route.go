@@ -41,9 +41,6 @@ func (x *transfer) destinations(ch *channel, p *pick, m *batchMessage) (queues [
 		header = handling.WithSpentDelayNegated(header)
 	}
 	*m = batchMessage{env: env, header: header, body: body, ttl: -1, verbatim: true, keptBySender: true, transferred: true, redelivered: p.resent}
-	if p.Due > t.now {
-		m.waitUntil(p.Due)
-	}
 	m.header = xdeath.Republished(header, m.properties().Headers)
 	switch {
 	case secret && x.request.ToQueue != nil:
@@ -68,6 +65,9 @@ func (x *transfer) destinations(ch *channel, p *pick, m *batchMessage) (queues [
 	if len(queues) == 0 {
 		return nil, errNoQueue
 	}
+	if due := x.dueAt(p, queues, t.now); due > t.now {
+		m.waitUntil(due)
+	}
 	if m.saved != nil && slices.ContainsFunc(queues, func(q *queueRef) bool { return q.stream != nil }) {
 		return nil, errNotDue
 	}
@@ -75,6 +75,24 @@ func (x *transfer) destinations(ch *channel, p *pick, m *batchMessage) (queues [
 		return nil, errRolledBack
 	}
 	return queues, nil
+}
+
+// dueAt returns the time before which a pick must not be delivered from its next queues. A queue without groups would let the
+// pick overtake an earlier message of its group that still has to wait, so there the pick waits as long.
+func (x *transfer) dueAt(p *pick, queues []*queueRef, now int64) int64 {
+	latest := max(p.Due, x.groupDue[p.Group])
+	if p.Group == 0 || latest <= now {
+		return p.Due
+	}
+	x.groupDue[p.Group] = latest
+	lacksGroups := func(q *queueRef) bool {
+		s, _ := q.settings()
+		return s.GroupBy == ""
+	}
+	if slices.ContainsFunc(queues, lacksGroups) {
+		return latest
+	}
+	return p.Due
 }
 
 // waitUntil makes a transferred message keep its due time in its next queue.

@@ -23,7 +23,7 @@ func (x *transfer) run() {
 		x.step()
 		x.agent.b.moves.Leave()
 	}
-	x.bytes, x.picks, x.stayed, x.copiedAhead = nil, nil, nil, nil
+	x.bytes, x.picks, x.stayed, x.copiedAhead, x.groupDue = nil, nil, nil, nil, nil
 	v, refused := x.snapshot(), ""
 	if v.State == TransferFailed {
 		refused = v.Error

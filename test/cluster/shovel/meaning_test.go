@@ -140,10 +140,10 @@ var meanings = map[string]func(s, home site, a, b, c string){
 		for _, m := range [][2]int{{7, 1}, {8, 1}, {0, 2}, {1, 2}, {22222, 2}, {3, 2}} {
 			s.put(a, m[0], amqp.Table{"who": m[1]})
 		}
-		s.reject(a, true) // so the first of group 1 waits, and the third of group 2 does not fit
+		s.reject(a, true) // so group 1 waits, also in a queue without groups, and the third of group 2 does not fit
 		s.transfer(a, b)
 		s.expect(b, 0, 2)
-		s.awaitReady(a, 3)
+		s.awaitReady(a, 2)
 	},
 	"uncounted": func(s, home site, a, b, _ string) {
 		home.queue(a, amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0})
