@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
 )
 
 // onSourceNode is onQueueNode for a handler whose body is a transfer. A transfer runs on the leader of its source queue. If that node
@@ -19,7 +22,7 @@ func onSourceNode(handle handler) handler {
 		if !c.s.broker.HasUnguardedTransfers(leader) {
 			return proxied(c)
 		}
-		if err := c.prepareForEarlierRelease(leader); err != nil {
+		if err := c.prepareForEarlierRelease(q, leader); err != nil {
 			return err
 		}
 		return proxied(c)
@@ -27,7 +30,7 @@ func onSourceNode(handle handler) handler {
 }
 
 // prepareForEarlierRelease checks the transfer in the request's body, and spells out the default that release 0.9.0 does not share.
-func (c *call) prepareForEarlierRelease(leader string) error {
+func (c *call) prepareForEarlierRelease(source *meta.Queue, leader string) error {
 	b, err := c.body()
 	if err != nil {
 		return err
@@ -36,10 +39,18 @@ func (c *call) prepareForEarlierRelease(leader string) error {
 	if err != nil {
 		return err
 	}
-	ask.Queue = c.path("queue")
-	if c.s.broker.MayReachDropHead(c.path("vhost"), &ask) {
+	ask.Queue = source.Name
+	if c.s.broker.MayReachDropHead(source.Vhost, &ask) {
 		return badRequest("the queue is led by node '%s', whose release could push messages out of a destination with a length limit: "+
 			"upgrade that node first", leader)
+	}
+	if ask.Filter.State == broker.ReadyState { // that release does not know the condition, but takes only ready messages anyway
+		var filter body
+		_ = json.Unmarshal(b["filter"], &filter) // transfer has parsed it
+		delete(filter, "state")
+		b["filter"], _ = json.Marshal(filter)
+	} else if counts, _ := c.presentCounts()(source); counts.Delayed > 0 {
+		return badRequest("the queue is led by node '%s', whose release would leave its delayed messages behind: upgrade that node first", leader)
 	}
 	if ask.RedriveToQueue {
 		b["redrive_to"] = json.RawMessage(`"queue"`)

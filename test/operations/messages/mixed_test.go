@@ -55,5 +55,14 @@ func TestTransfer_PushesNothingOutDuringAnUpgrade(t *testing.T) {
 			succeed(t, "queue", "move", from, to+".roomy", "--url", url)
 			current.Shows("/api/queues/%2F/"+to+".roomy/browse", `"payload":"moved"`)
 		}
+
+		old.Ask(http.MethodPut, "/api/queues/%2F/later", `{"durable":true,"arguments":{"x-delayed-delivery":true}}`)
+		old.Ask(http.MethodPost, "/api/exchanges/%2F/amq.default/publish",
+			`{"routing_key":"later","payload":"x","payload_encoding":"string","properties":{"headers":{"x-delay":3600000}}}`)
+		old.Shows("/api/queues/%2F/later", `"messages_delayed":1\b`)
+		c := newCommand(t, "queue", "move", "later", "current", "--url", url)
+		must.OK(t, c.Start())
+		c.expectFailure("delayed messages behind")
+		current.Ask(http.MethodPost, "/api/queues/%2F/later/transfers", `{"action":"move","destination":{"queue":"current"},"filter":{"state":"ready"}}`)
 	})
 }
