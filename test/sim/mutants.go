@@ -32,6 +32,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},
 	{"^used-", "expiring,auto-deleted", "links,one-way,lead,abdications,kill"},
 	{"^owes-", "jobs,jobs-to-one-node,jobs-to-full-queue", "freeze,kill,backlog"},
+	{"^limit-transfer", "squeezed", "backlog,kill"},
 	{"^limit-", "capped,overflowing", "backlog,kill"},
 	{"^clock-", "unexpired", "clock-at-start,kill,lead"},
 	{"^stream-(diverged|jump|commit-bound)", "stream-forced", "force-lead"},

@@ -261,6 +261,10 @@ var flows = []flow{
 	{name: "transactions", start: transacting, onward: true, converts: true, fifo: true, varies: anyType | anyUse},
 	{name: "limited-transactions", start: transactingToLimits, moves: true, varies: anyReplicated | anyRoute},
 	{name: "transferred", start: transferring, onward: true, varies: anyType | anyUse},
+	{
+		name: "squeezed", arguments: object{"x-delayed-delivery": true}, headers: sometimesDelayed, start: squeezing,
+		bodySize: squeezedBody, moves: true, varies: anyReplicated | anyRoute,
+	},
 	{name: "tenant", start: besideTenant, rules: ordered, forks: true},
 	{name: "administered", start: administering, rules: ordered, fifo: true, varies: anything},
 	{name: "definitions", start: defining, rules: ordered, fifo: true, varies: anything},
