@@ -272,6 +272,23 @@ func TestQueueRedrive_ReturnsDeadLetters(t *testing.T) {
 	n.holds("dead")
 }
 
+// The message expires in a work queue whose consumer has left, and then in the first dead-letter queue.
+func TestQueueRedrive_AfterTwoExpiries(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("parked", nil, "")
+	for name, next := range map[string]string{"work": "dead", "dead": "parked"} {
+		n.queueWith(name, object{"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": next}, "")
+	}
+	n.fill("work", "a")
+	n.eventually("ready", "queue", "peek", "parked")
+	n.fails("origin is not known", "queue", "redrive", "parked")
+	n.holds("parked", "a")
+	if _, err := n.guestChannel().Consume("work", "", false, false, false, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, n.ok("queue", "redrive", "parked", "--source", "work", "--dry-run").out, `1 message would move from "parked" to "work".`)
+}
+
 // The message passes a delay queue, reaches two subscribers, and one of those rejects it.
 func TestQueueRedrive_PassesOverADelayQueue(t *testing.T) {
 	n := startNode(t)

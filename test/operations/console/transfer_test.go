@@ -109,13 +109,13 @@ func TestMoveWhatIsFound(t *testing.T) {
 func TestMoveAsksBeforeALoss(t *testing.T) {
 	n := start(t)
 	n.queue("from")
-	n.must(http.MethodPut, "/queues/%2F/small", map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 2}})
+	n.must(http.MethodPut, "/queues/%2F/brief", map[string]any{"durable": true, "arguments": map[string]any{"x-message-ttl": 60_000}})
 	n.put("from", 5, `{"job":%d}`)
 	p := n.asGuest()
 	p.visit("messages", "/", "from")
 	p.press("Move or copy")
-	p.fill("Destination queue", "small")
-	p.says("so it would drop up to 3 of its oldest")
+	p.fill("Destination queue", "brief")
+	p.says("will drop the messages that are not consumed within 1m")
 	p.press("Start move")
 	p.says("Transfer the messages anyway?")
 	if left := n.ready("from"); left != 5 {

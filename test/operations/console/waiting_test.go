@@ -36,6 +36,27 @@ func TestWaiting_CountsHealthAndBrowser(t *testing.T) {
 	p.says("tx-1")
 }
 
+// With a state chosen, a move takes only the listed messages.
+func TestWaiting_MoveTakesTheChosenState(t *testing.T) {
+	n := start(t)
+	n.waitingQueue()
+	n.queue("later")
+	n.put("orders", 2, `{"job":%d}`)
+	p := n.asGuest()
+	p.visit("messages", "/", "orders")
+	p.fill("State", "delayed")
+	p.says("1 of 4 messages shown")
+	p.press("Move or copy")
+	p.fill("Destination queue", "later")
+	p.says("1 to “later”")
+	p.press("Start move")
+	p.transfer("1 message moved")
+	p.says("messages that are delayed")
+	if left := n.ready("orders"); left != 2 {
+		t.Errorf("the source has %d ready messages", left)
+	}
+}
+
 // The form shows the waits that retry settings result in, and then offers a classic queue the delivery limit.
 func TestWaiting_FormShowsRetryWaits(t *testing.T) {
 	n := start(t)
