@@ -24,7 +24,7 @@ func awaitComparison(t *testing.T, n *node.Node, queue, want string) {
 }
 
 // After a force_boot, release 0.6.0 gave the numbers of lost messages to new ones. The comparison finds such replicas
-// after the upgrade, and the steps of docs/reference/releases.md keep the messages of both sides.
+// after the upgrade, and the steps of docs/reference/cluster.md keep the messages of both sides.
 func TestCompare_AfterForceBootWith060(t *testing.T) {
 	t.Parallel()
 	c := mixed.Release(t, "0.6.0").StartCluster(t, 3)

@@ -26,7 +26,7 @@ var (
 	consumersBeforeLimit = &knownDifference{page: differences, quote: "requeued to a full queue first go to consumers"}
 	bytesAreBodies       = &knownDifference{page: differences, quote: "counts only bodies"}
 	getIsNoConsumer      = &knownDifference{page: differences, quote: "is not a consumer"}
-	requeueOrder         = &knownDifference{page: "CHANGELOG.md", quote: "in the order of their deliveries"}
+	requeueOrder         = &knownDifference{page: differences, quote: "keeps the order of its deliveries"}
 	restartKeepsExcess   = &knownDifference{page: differences, quote: "keeps its excess messages through a restart"}
 	commitToDeletedQueue = &knownDifference{page: differences, quote: "was deleted since the publish"}
 	priorityTurns        = &knownDifference{page: differences, quote: "The turns of high and normal priority"}
@@ -34,7 +34,7 @@ var (
 	commitPublishesFirst = &knownDifference{page: differences, quote: "A commit publishes first"}
 	takeoverIsCancelled  = &knownDifference{page: differences, quote: "leaves before it has taken over"}
 	modifiedGoesToTail   = &knownDifference{page: amqp10Page, quote: "puts a modified message at its tail"}
-	releasesCount        = &knownDifference{page: "docs/reference/releases.md", quote: "a released message counts"}
+	releasesCount        = &knownDifference{page: differences, quote: "a released message counts"}
 	noAckHasNoPrefetch   = &knownDifference{page: differences, quote: "has no prefetch limit"}
 
 	deadLetterLosesCC = &knownDifference{differences, "loses its `CC` header", func(_ *session, queue string, m object) {
