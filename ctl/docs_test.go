@@ -14,33 +14,29 @@ var update = flag.Bool("update", false, "write the tables of docs/reference/comm
 
 const docsPage = "../docs/reference/commands.md"
 
-// commandsTable returns the docs' table of commands.
+// commandsTable returns the docs' table of commands. It has only their names, because the help
+// command prints their arguments and descriptions.
 func commandsTable() string {
 	var b strings.Builder
-	b.WriteString("| | command | what |\n| --- | --- | --- |\n")
+	b.WriteString("| subject | commands |\n| --- | --- |\n")
 	for _, g := range groups {
-		title := g.title
+		var names []string
 		for i := range g.commands {
-			m := &g.commands[i]
-			fmt.Fprintf(&b, "| %s | `%s` | %s |\n", title, strings.ReplaceAll(m.fullUse(), "|", `\|`), strings.ReplaceAll(m.doc, "|", `\|`))
-			title = ""
+			names = append(names, g.commands[i].name())
 		}
+		fmt.Fprintf(&b, "| %s | %s |\n", g.title, codeList(names))
 	}
 	return b.String()
 }
 
-// absentTable returns the docs' table of unsupported commands.
-func absentTable() string {
-	reasons := map[string][]string{}
-	for _, name := range slices.Sorted(maps.Keys(absent)) {
-		reasons[absent[name]] = append(reasons[absent[name]], "`"+name+"`")
-	}
-	var rows []string
-	for why, names := range reasons {
-		rows = append(rows, "| "+strings.Join(names, ", ")+" | "+why+" |\n")
-	}
-	slices.Sort(rows)
-	return "| command | why |\n| --- | --- |\n" + strings.Join(rows, "")
+// absentList returns the docs' list of unsupported commands.
+func absentList() string {
+	return codeList(slices.Sorted(maps.Keys(absent))) + "\n"
+}
+
+// codeList formats names as code, with commas between them.
+func codeList(names []string) string {
+	return "`" + strings.Join(names, "`, `") + "`"
 }
 
 // optionsTable returns the docs' table of options that amqpd cannot follow.
@@ -61,7 +57,7 @@ func TestDocs_AreFresh(t *testing.T) {
 		t.Fatal(err)
 	}
 	fresh := string(page)
-	for name, table := range map[string]string{"commands": commandsTable(), "absent": absentTable(), "options": optionsTable()} {
+	for name, table := range map[string]string{"commands": commandsTable(), "absent": absentList(), "options": optionsTable()} {
 		begins := "<!-- " + name + ": written by `go test ./ctl -run Docs -update` -->\n"
 		ends := "<!-- " + name + " end -->\n"
 		before, rest, found := strings.Cut(fresh, begins)

@@ -4,6 +4,8 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,10 +22,21 @@ const (
 	tableEnds   = "<!-- %s end -->\n"
 )
 
+// repeatedTLSKey matches the TLS keys that several listeners have under a prefix, and that mean the same
+// as without it. The first group is the prefix. The keys for the certificate and the CA differ by listener.
+var repeatedTLSKey = regexp.MustCompile(`^(http|metrics|definitions|web-\w+)-tls-(key|key-password|issuers|depth|versions|ciphers|crl-check|crl)$`)
+
 // settingsTable returns a table of settings for each group of --help.
 func settingsTable() string {
 	rows := make([]string, len(Groups))
 	for _, s := range settings {
+		i, _ := GroupOf(s.key)
+		if m := repeatedTLSKey.FindStringSubmatch(s.key); m != nil {
+			if m[2] == "key" {
+				rows[i] += repeatedTLSRow(m[1])
+			}
+			continue
+		}
 		kind, def := strings.ReplaceAll(s.kind, "|", ", "), "`"+s.def+"`"
 		if s.unit != "" {
 			kind += " (" + s.unit + ")"
@@ -31,14 +44,40 @@ func settingsTable() string {
 		if s.def == "" {
 			def = "empty"
 		}
-		i, _ := GroupOf(s.key)
-		rows[i] += fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |\n", s.key, kind, def, s.changes, strings.ReplaceAll(s.doc, "<", "\\<"), rabbitKeysCell(s.rabbit.keys))
+		doc := strings.ReplaceAll(s.doc, "<", "\\<") + changeMark(s.changes)
+		rows[i] += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", s.key, kind, def, doc, rabbitKeysCell(s.rabbit.keys))
 	}
 	var b strings.Builder
 	for i, g := range Groups {
-		fmt.Fprintf(&b, "\n## %s\n\n| key | value | default | a change applies | description | RabbitMQ keys |\n| --- | --- | --- | --- | --- | --- |\n%s", g.Title, rows[i])
+		fmt.Fprintf(&b, "\n## %s\n\n| key | value | default | description | RabbitMQ keys |\n| --- | --- | --- | --- | --- |\n%s", g.Title, rows[i])
 	}
 	return b.String()
+}
+
+// repeatedTLSRow returns one row for all the repeated TLS keys with a prefix.
+func repeatedTLSRow(prefix string) string {
+	var keys, rabbitKeys []string
+	var mark string
+	for _, s := range settings {
+		m := repeatedTLSKey.FindStringSubmatch(s.key)
+		if m == nil || m[1] != prefix {
+			continue
+		}
+		keys = append(keys, s.key)
+		rabbitKeys = append(rabbitKeys, strings.Fields(s.rabbit.keys)...)
+		mark = changeMark(s.changes)
+	}
+	slices.Sort(rabbitKeys)
+	return fmt.Sprintf("| `%s` | | | like the [keys without the prefix](#tls), for %s-tls-cert and %[2]s-tls-ca%s | %s |\n",
+		strings.Join(keys, "`, `"), prefix, mark, rabbitKeysCell(strings.Join(slices.Compact(rabbitKeys), " ")))
+}
+
+// changeMark says when a change of a setting applies. Most settings need a restart, and get no mark.
+func changeMark(when change) string {
+	if when == atStart {
+		return ""
+	}
+	return " *(" + string(when) + ")*"
 }
 
 // rabbitKeysCell formats the RabbitMQ keys of a setting.
