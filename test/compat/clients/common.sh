@@ -5,7 +5,7 @@
 # A suite ends by calling `summary`, which prints "N passed, N failed, N skipped" and sets the exit code. Before that
 # it prints a line that starts with "skip" for each skipped test, and with "RETRY" for each further attempt.
 #
-# A suite may edit a client's tests, but not the client. docs/reference/clients.md names every edit.
+# A suite may edit a client's tests, but not the client. README.md names every edit.
 set -u
 suites=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$(cd "$suites/../../.." && pwd)
