@@ -104,7 +104,8 @@ func (r *startRecord) exportVariables() {
 // node announces itself under its name. Setting the name, and not the directory, keeps --node working for other nodes.
 func aimAtContainerNode() {
 	record := runningNode()
-	if record == nil || nodeclient.OverrulingVariable() != "" { // the person has named a target
+	isNamed := nodeclient.OverrulingVariable() != "" || os.Getenv("RABBITMQ_NODE_NAME") != "" // the second is Bitnami's
+	if record == nil || isNamed {
 		return
 	}
 	if !slices.Contains(nodeclient.Target{}.Dirs(), record.DataDir) {

@@ -146,7 +146,8 @@ func TestFlags_WinOverVariables(t *testing.T) {
 	t.Setenv("AMQPD_URL", farURL)
 	contains(t, near.fails("no terminal", "queue", "purge", "q").errOut, "(cluster staging, virtual host /)")
 	contains(t, near.ok("queue", "purge", "q", "--yes").out, `Purged the queue "q". (cluster staging, virtual host /)`)
-	near.fails("give only one of the two", "queue", "purge", "q", "--yes", "--url", farURL)
+	near.fails("give only one of --url and --data-dir", "queue", "purge", "q", "--yes", "--url", farURL)
+	near.fails("is not an address of near@localhost", "consume", "q", "--count", "1", "--url", "amqp://"+far.Addr("amqp"))
 	t.Chdir(t.TempDir())
 	if err := os.Symlink(near.dir, "amqpd-data"); err != nil { // one of the places where a command looks for a node
 		t.Fatal(err)

@@ -114,24 +114,25 @@ func TestPublish_RefusesMistakesInTheCommandLine(t *testing.T) {
 	n.queueWith("q", nil, "")
 	long := strings.Repeat("x", 256)
 	for want, args := range map[string][]string{
-		"QUEUE is missing":          {},
-		"one argument too many":     {"q", "two", "words"},
-		"name of the queue is":      {"", "x"},
-		"has 256 bytes":             {long, "x"},
-		"--type has 256":            {"q", "x", "--type", long},
-		"not both":                  {"q", "x", "--file", "f"},
-		"cannot read the file":      {"q", "--file", ""},
-		"is a directory":            {"q", "--file", t.TempDir()},
-		"of the form name=text":     {"q", "x", "--header", "a"},
-		"is no JSON":                {"q", "x", "--header", "a:=b"},
-		"no valid value of the":     {"q", "x", "--header", `a:={"int8":300}`},
-		"give a duration":           {"q", "x", "--expiration", "-1"},
-		"must begin with http://":   {"q", "x", "--url", "localhost:5672"},
-		"there is no virtual host":  {"q", "x", "--vhost", "none"},
-		"with special characters p": {"q", "x", "--url", "amqp://user:se cret@host"},
+		"QUEUE is missing":         {},
+		"one argument too many":    {"q", "two", "words"},
+		"name of the queue is":     {"", "x"},
+		"has 256 bytes":            {long, "x"},
+		"--type has 256":           {"q", "x", "--type", long},
+		"not both":                 {"q", "x", "--file", "f"},
+		"cannot read the file":     {"q", "--file", ""},
+		"is a directory":           {"q", "--file", t.TempDir()},
+		"of the form name=text":    {"q", "x", "--header", "a"},
+		"is no JSON":               {"q", "x", "--header", "a:=b"},
+		"no valid value of the":    {"q", "x", "--header", `a:={"int8":300}`},
+		"give a duration":          {"q", "x", "--expiration", "-1"},
+		"there is no virtual host": {"q", "x", "--vhost", "none"},
 	} {
 		n.fails(want, append([]string{"publish"}, args...)...)
 	}
+	byURL := &testNode{t: t}
+	byURL.fails("must begin with http://", "publish", "q", "x", "--url", "localhost:5672")
+	byURL.fails("with special characters p", "publish", "q", "x", "--url", "amqp://user:se cret@host")
 	n.expectBodies("q")
 }
 

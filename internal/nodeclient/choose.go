@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -228,7 +230,8 @@ func (t Target) firstVariable() string {
 // Find looks for the node's name in that cluster, which an AMQP URL does not allow. The arguments are the names of the
 // flags or variables.
 func (t Target) checkAgreement(ctx context.Context, urlName, dirName, nodeName string) error {
-	if t.Node != "" && strings.HasPrefix(strings.ToLower(t.URL), "amqp") {
+	isAMQP := strings.HasPrefix(strings.ToLower(t.URL), "amqp")
+	if isAMQP && t.Node != "" {
 		return fmt.Errorf("the AMQP URL in %s names the broker, so it excludes %s", urlName, nodeName)
 	}
 	if t.URL == "" || t.DataDir == "" {
@@ -236,26 +239,57 @@ func (t Target) checkAgreement(ctx context.Context, urlName, dirName, nodeName s
 	}
 	here, err := local(ctx, t.DataDir, true)
 	defer here.Close()
-	if err == nil {
+	switch {
+	case err != nil:
+	case isAMQP:
+		err = here.checkOwnListener(ctx, t.URL)
+	default:
 		err = here.checkSameCluster(ctx, t.URL)
 	}
-	if err != nil {
-		return fmt.Errorf("%s names %s and %s names %s, which must be one cluster (%v); give only one of the two",
-			urlName, HidePasswords(t.URL), dirName, t.DataDir, WithoutURL(err))
+	if err != nil { // the text leaves the URL out, because a password cannot be hidden in a malformed one
+		return fmt.Errorf("give only one of %s and %s, unless they lead to one cluster: %w", urlName, dirName, WithoutURL(err))
 	}
 	return nil
+}
+
+// checkOwnListener fails unless an AMQP URL has the address of a listener of the node on this client's socket. AMQP has
+// no request by which the node could be recognised behind any other address.
+func (n *Client) checkOwnListener(ctx context.Context, amqpURL string) error {
+	var overview struct {
+		Listeners []struct {
+			Node    string
+			Address string `json:"ip_address"`
+			Port    int
+		}
+	}
+	err := n.Do(ctx, http.MethodGet, "/api/overview?columns=listeners", nil, &overview)
+	if err != nil {
+		return err
+	}
+	u, err := url.Parse(amqpURL)
+	if err != nil {
+		return errors.New("the AMQP URL is malformed")
+	}
+	host := strings.Replace(u.Hostname(), "localhost", "127.0.0.1", 1)
+	port := cmp.Or(u.Port(), map[string]string{"amqp": "5672", "amqps": "5671"}[u.Scheme])
+	for _, l := range overview.Listeners {
+		if l.Node == n.Node && n.AddressOf(l.Address, l.Port) == net.JoinHostPort(host, port) {
+			return nil
+		}
+	}
+	return fmt.Errorf("%s is not an address of %s", u.Host, n.Node)
 }
 
 // checkSameCluster fails unless the node on this client's socket is known to be in the cluster of a URL. Node names alone
 // prove little, since two containers often have the same name. So the cluster's name and ID must be equal too, as far as
 // the URL's user may read them.
-func (n *Client) checkSameCluster(ctx context.Context, url string) error {
-	other, err := Remote(ctx, url)
+func (n *Client) checkSameCluster(ctx context.Context, apiURL string) error {
+	other, err := Remote(ctx, apiURL)
 	if err != nil {
 		return err
 	}
 	defer other.Close()
-	differs := fmt.Errorf("%s and %s are in different clusters", other.Node, n.Node)
+	differs := fmt.Errorf("%s at %s and %s in %s are in different clusters", other.Node, other.Base.Host, n.Node, n.Dir)
 	if !n.Running { // a stopped broker tells only its node's name, and cannot be the one that has answered at the URL
 		if other.Node == n.Node || !other.hasMember(ctx, n.Node) {
 			return differs
