@@ -271,7 +271,7 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 	if err := a.b.awaitCatchUp(context.Background()); err != nil {
 		return p, err
 	}
-	if err := a.b.entrance.begin(); err != nil {
+	if err := a.b.entrance.begin(a.vhost.name); err != nil {
 		return p, err
 	}
 	defer a.b.entrance.end()
@@ -339,7 +339,7 @@ const getMaxBytes = 64 << 20
 // between requeues them. Bodies are truncated to maxBody bytes unless maxBody is negative. If the
 // bodies are large it returns fewer messages, but at least one.
 func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (list []Message, err error) {
-	if err := a.b.entrance.begin(); err != nil {
+	if err := a.b.entrance.begin(a.vhost.name); err != nil {
 		return nil, err
 	}
 	defer a.b.entrance.end()

@@ -82,7 +82,7 @@ func (a *Agent) act(name string, action MessageAction, positions []uint64, numbe
 		return nil, amqp.PreconditionFailed(id, "unknown action '%s'", action)
 	}
 	if act == queue.CommitMessage || act == queue.RollBackMessage { // a switchover would lose the decision
-		if err := a.b.entrance.begin(); err != nil {
+		if err := a.b.entrance.begin(a.vhost.name); err != nil {
 			return nil, err
 		}
 		defer a.b.entrance.end()

@@ -34,6 +34,19 @@ type RestoreTarget struct {
 	// Again means that an earlier attempt may have stored some of the messages, so those of a queue are
 	// all flagged as redelivered. A stream skips the offsets that it has.
 	Again bool
+
+	// Source, unless it is "", names the archive and the source in it, and At is the number of bytes that the source has before this
+	// block. The cluster then stores the block only once (restore_loads.go).
+	Source string
+	At     int64
+	// A stream that keeps its offsets continues Jump behind its end in the archive, and at least at Floor.
+	Jump, Floor int64
+}
+
+func (to *RestoreTarget) source() archive.Source {
+	return archive.Source{
+		Vhost: to.Vhost, Name: to.Name, Exchange: to.Exchange, Stream: to.Stream, Retained: to.Retained, Wills: to.Wills, Sessions: to.Sessions,
+	}
 }
 
 // ErrAlarm means that a memory or disk alarm keeps the cluster from accepting messages.
@@ -46,6 +59,14 @@ var ErrAlarm = errors.New("publishers are blocked")
 // After ErrAlarm, or an *amqp.Error for a missing target or a malformed block, nothing is stored. After
 // ErrUnavailable some messages may be.
 func (b *Broker) Restore(ctx context.Context, to RestoreTarget, block []byte) error {
+	if to.Source == "" {
+		return b.restoreBlock(ctx, to, block)
+	}
+	ctx = context.WithoutCancel(ctx) // a block that is stored must be recorded, even if the command is killed meanwhile
+	return b.loadOnce(to, block, func(rest []byte) error { return b.restoreBlock(ctx, to, rest) })
+}
+
+func (b *Broker) restoreBlock(ctx context.Context, to RestoreTarget, block []byte) error {
 	switch {
 	case to.Stream:
 		return b.restoreStream(ctx, to, block)

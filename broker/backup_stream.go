@@ -26,7 +26,7 @@ func (q *localQueue) streamSnapshot() backup.Snapshot {
 
 // restoreStream is Restore for a block of a stream.
 func (b *Broker) restoreStream(ctx context.Context, to RestoreTarget, block []byte) error {
-	items, err := backup.ParseStreamBlock(block)
+	items, err := backup.ParseStreamBlock(block, uint64(to.Jump), uint64(to.Floor))
 	if err != nil {
 		return amqp.PreconditionFailed(0, "%v", err)
 	}

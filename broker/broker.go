@@ -61,6 +61,8 @@ type Broker struct {
 	access      access
 	registry    registry
 	entrance    entrance
+	holds       holds
+	loadLocks   loadLocks
 
 	// Back-pressure and replies for clients.
 	alarms       alarms
@@ -190,7 +192,7 @@ func Open(o Options) (*Broker, error) {
 		w.Init(batchPool{b})
 	}
 	b.peers.forwarders.b = b
-	b.entrance.b = b
+	b.entrance.b, b.holds.b = b, b
 	b.clients = clientid.New(b.node, clientHost{b})
 	b.access.authenticator = auth.NewAuthenticator(defs.Directory{State: b.state}, auth.Options{
 		LoopbackUsers: o.LoopbackUsers,
@@ -240,6 +242,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	upgradeStart{b}.report()
 	b.entrance.report()
+	b.holds.report()
 	b.startWatchers()
 	b.declareEventExchange() // first, because the definitions may bind to it
 	if err := b.loadDefinitions(); err != nil {

@@ -110,11 +110,15 @@ func (e *entrance) checkFeature() error {
 }
 
 // begin admits a request of an agent that lets messages in or out. Unless it fails, the caller must call end.
-func (e *entrance) begin() error {
+func (e *entrance) begin(vhost string) error {
 	e.requests.Add(1) // before the check, so that unfinished cannot miss a request that has passed it
 	if e.b.state.View().Closed() {
 		e.end()
 		return ErrClosed
+	}
+	if e.b.holds.has(vhost, "") {
+		e.end()
+		return heldError{vhost}
 	}
 	return nil
 }
@@ -138,7 +142,7 @@ func (e *entrance) follow(result *meta.Result) {
 		_, inProcess := c.nc.(*socket.Pipe)
 		return inProcess && c.login.command == nil
 	})
-	e.b.log.Warn("the cluster is closed to clients until 'amqpd standby reopen'", slog.Int("connections", e.sendAway(clients)))
+	e.b.log.Warn("the cluster is closed to clients until 'amqpd standby reopen'", slog.Int("connections", e.sendAway(clients, closedError())))
 }
 
 // report reminds the operator of a node that starts in a closed cluster.
@@ -165,12 +169,12 @@ func (e *entrance) connections() (list []*conn) {
 
 // sendAway ends those of the connections that belong to this node's clients, and returns how many it has not ended
 // before. It reorders the list.
-func (e *entrance) sendAway(conns []*conn) int {
+func (e *entrance) sendAway(conns []*conn, why *amqp.Error) int {
 	conns = slices.DeleteFunc(conns, func(c *conn) bool { return c.origin.relayed || c.life.shutOut.Swap(true) })
 	if len(conns) == 0 {
 		return 0
 	}
-	forceClose(conns, closedError())
+	forceClose(conns, why)
 	time.AfterFunc(closeGrace, func() {
 		for _, c := range conns {
 			c.hangUp()
@@ -191,7 +195,7 @@ func (e *entrance) unfinished(bool) string {
 	}
 	conns := e.connections()
 	if n := len(conns) + int(e.requests.Load()); n > 0 {
-		e.sendAway(conns) // a program that embeds the broker may have local connections that are no links
+		e.sendAway(conns, closedError()) // a program that embeds the broker may have local connections that are no links
 		return fmt.Sprintf("is still ending %d connections or requests", n)
 	}
 	return ""
@@ -241,8 +245,14 @@ func (e *entrance) askAllNodes() string {
 	return ""
 }
 
-// ShutOut reports whether the connection is ending because the cluster was closed. The codec of MQTT asks for it.
-func (c *conn) ShutOut() bool { return c.life.shutOut.Load() || c.b.state.View().Closed() }
+// ShutOut reports whether the connection is ending because the cluster was closed, or a restore holds its virtual host. The
+// codec of MQTT asks for it.
+func (c *conn) ShutOut() bool {
+	if s := c.session.Load(); s != nil && c.b.holds.has(s.vhost, "") {
+		return true
+	}
+	return c.life.shutOut.Load() || c.b.state.View().Closed()
+}
 
 // keepForNextConsumer makes auto-delete queues whose consumers were shut out wait like new ones.
 func keepForNextConsumer(queues []*localQueue) {

@@ -295,6 +295,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceAges, time.Second, b.stats.ages.Answer)
 	b.runner.Serve()
 	peer.Answer(b.node, serviceClosed, closeAskTimeout, b.entrance.unfinished)
+	peer.Answer(b.node, serviceHeld, closeAskTimeout, b.holds.unfinished)
 	peer.Answer(b.node, history.Service, history.Timeout, b.localHistory)
 }
 

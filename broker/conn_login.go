@@ -260,6 +260,10 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	if b.state.View().Closed() {
 		return nil, closedError()
 	}
+	if b.holds.has(name, "") {
+		c.life.shutOut.Store(true)
+		return nil, heldError{name}.forConnection()
+	}
 	if e := b.connectionCap(); e != nil {
 		return nil, e
 	}

@@ -113,7 +113,7 @@ func (q *localQueue) owedBytes() int {
 
 // maySend reports whether the oldest owed dead letter can be sent now. REQUIRES mu.
 func (q *localQueue) maySend() bool {
-	return !q.gone && q.core.MaySendOwed() && !q.core.Suspended() && q.letters.nextTarget().on
+	return !q.gone && q.core.MaySendOwed() && !q.core.Suspended() && q.letters.nextTarget().on && !q.isHeld()
 }
 
 // appendWindow appends up to most owed dead letters, each with a reference of its own. It stops at the first that mayRead,

@@ -125,7 +125,7 @@ func (q *localQueue) noteStored(letters []deadLetter) {
 
 // lettersMove reports whether the sender can be expected to route more dead letters. REQUIRES mu.
 func (q *localQueue) lettersMove() bool {
-	if q.gone || q.letters.stuck() || q.lettersAwaitTarget() {
+	if q.gone || q.letters.stuck() || q.lettersAwaitTarget() || q.isHeld() {
 		return false
 	}
 	return q.unroutedLetters() > q.lettersWithoutExchange() && q.b.workers.letters.Running()

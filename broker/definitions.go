@@ -250,6 +250,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	b.runner.Follow(result, command == nil)
 	b.tenants.Follow(result)
 	b.entrance.follow(result)
+	b.holds.follow(result)
 	b.node.FollowHold()
 	noteFailover(b.Refusals(), command)
 	if _, expires := command.(meta.ExpireNode); expires || len(result.Nodes) > 0 {

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 
@@ -117,11 +118,21 @@ func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, 
 
 // EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
 func (b *Broker) EndRestore(who Actor, pauses []LinkPause) error {
+	others := slices.ContainsFunc(b.state.View().Holds(), func(h meta.Hold) bool { return h.Queue == "" })
+	if others { // the restore of another virtual host still needs the pause
+		return b.runner.SetPauses(b.applyAs(who), pauses)
+	}
 	return b.runner.EndRestore(b.applyAs(who), pauses)
 }
 
-// ResumeLinks starts all paused links, also those of an unfinished restore.
-func (b *Broker) ResumeLinks(who Actor) error { return b.runner.Resume(b.applyAs(who)) }
+// ResumeLinks starts all paused links. That gives up the unfinished restores, whose links could not run otherwise.
+func (b *Broker) ResumeLinks(who Actor) error {
+	err := b.GiveUpRestores(who)
+	if err != nil {
+		return err
+	}
+	return b.runner.Resume(b.applyAs(who))
+}
 
 // SetLinkPositions stores positions by their names, as an archive has them.
 func (b *Broker) SetLinkPositions(positions map[string]json.RawMessage) error {

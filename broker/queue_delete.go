@@ -76,7 +76,7 @@ func (q *localQueue) check(c condition, now int64) error {
 		return errInUse
 	case c.idle && q.b.life.held.halting.Load(): // the stop has disconnected its consumers, which wait for the next leader
 		return errInUse
-	case (c.idle || c.consumed) && q.b.state.View().Closed(): // its consumers wait for the cluster to reopen
+	case (c.idle || c.consumed) && q.b.closedTo(q.vhost.name): // its consumers wait to be let in again
 		return errInUse
 	}
 	return nil

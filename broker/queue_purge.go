@@ -10,7 +10,12 @@ import (
 
 // purgeHere purges a queue that this node leads. The error is errNotLeader if the queue has moved before the purge began.
 func (ch *channel) purgeHere(q *localQueue) (n int, err error) {
-	ch.c.waitApart(func(t *batch) { n, err = q.purge(t) })
+	ch.c.waitApart(func(t *batch) {
+		n, err = q.purge(t)
+		if err == nil {
+			q.b.forgetLoadsOf(q.queueRef)
+		}
+	})
 	if err == nil || err == errPurgedOnFew {
 		ch.c.b.auditPurge(ch.c.batch.who, q.queueRef, n)
 	}

@@ -256,6 +256,14 @@ func (t *batch) announceAppends() {
 
 // appendChain is publishLocked for a stream. The messages become one chunk. REQUIRES mu.
 func (q *localQueue) appendChain(t *batch, first int32) {
+	if q.b.holds.has(q.vhost.name, q.name) { // the messages would take the offsets of those that are being restored
+		for i := first; i >= 0; i = t.links[i].next {
+			m := &t.msgs[t.links[i].msg]
+			m.routed, m.refused = true, true
+			q.led.refused++
+		}
+		return
+	}
 	q.write(t, func(*stream.Writer) {
 		for i := first; i >= 0; i = t.links[i].next {
 			q.appendOne(t, &t.msgs[t.links[i].msg], t.links[i].stamp)

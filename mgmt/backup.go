@@ -1,7 +1,6 @@
 package mgmt
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"amqpd/broker"
-	"amqpd/policy"
 )
 
 // getBackup handles GET /api/backup. An error after the first byte is reported inside the archive.
@@ -84,94 +82,6 @@ func (w *archiveWriter) Write(p []byte) (n int, err error) {
 		n += len(piece)
 	}
 	return n, nil
-}
-
-// onQueueLeader is like onQueueNode, but answers 503 while the leader is down, so that the client
-// retries.
-func onQueueLeader(handle handler) handler {
-	return func(c *call) error {
-		q, err := c.queue()
-		if err != nil {
-			return err
-		}
-		return c.onNamed(c.s.nodes.NodeOf(q), handle)
-	}
-}
-
-// beginRestore handles POST /api/restore/begin.
-func beginRestore(c *call) error {
-	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
-	unfinished, err := c.s.broker.BeginRestore(c.r.Context(), c.actor())
-	if errors.Is(err, errors.ErrUnsupported) {
-		return &apiError{http.StatusNotImplemented, "not_implemented", str("links can be paused once all nodes are upgraded")}
-	} else if err != nil {
-		return backupError(err)
-	}
-	return c.item(obj(m("unfinished", boolean(unfinished))))
-}
-
-// endRestore handles POST /api/restore/end.
-func endRestore(c *call) error {
-	b, err := c.body()
-	if err != nil {
-		return err
-	}
-	var pauses []broker.LinkPause
-	if b.has("links") && json.Unmarshal(b["links"], &pauses) != nil {
-		return badRequest("links must be a list of objects with vhost, component, name and paused")
-	}
-	return c.done(c.s.broker.EndRestore(c.actor(), pauses))
-}
-
-// restorePositions handles POST /api/restore/positions.
-func restorePositions(c *call) error {
-	b, err := c.body()
-	if err != nil {
-		return err
-	}
-	positions := map[string]json.RawMessage{}
-	for name, value := range b {
-		if len(name) > policy.MaxName {
-			return badRequest("the name of a position is too long")
-		}
-		positions[name] = slices.Clone(value)
-	}
-	c.audited("messages.restore", "", "positions of shovels", "")
-	return c.done(c.s.broker.SetLinkPositions(positions))
-}
-
-// resumeLinks handles POST /api/restore/resume-links.
-func resumeLinks(c *call) error { return c.done(c.s.broker.ResumeLinks(c.actor())) }
-
-// The handlers of the POSTs that load a block.
-func restoreMessages(c *call) error {
-	return c.restore(broker.RestoreTarget{Exchange: c.has("exchange")})
-}
-func restoreRetained(c *call) error { return c.restore(broker.RestoreTarget{Retained: true}) }
-func restoreWills(c *call) error    { return c.restore(broker.RestoreTarget{Wills: true}) }
-func restoreSessions(c *call) error { return c.restore(broker.RestoreTarget{Sessions: true}) }
-
-// restore loads the request's block into a target, which it completes from the path and the query.
-func (c *call) restore(to broker.RestoreTarget) error {
-	block, err := c.readAll()
-	if err != nil {
-		return err
-	}
-	to.Vhost, to.Again, to.KeepNewer = c.path("vhost"), c.query("again") == "true", c.query("keep_newer") == "true"
-	to.Stream, to.Append = c.query("stream") == "true", c.query("append") == "true"
-	switch {
-	case to.Exchange:
-		to.Name = c.path("exchange")
-	case c.has("queue"):
-		to.Name = c.path("queue")
-	}
-	if err := c.s.broker.Restore(c.r.Context(), to, block); err != nil {
-		return backupError(err)
-	}
-	if c.query("first") == "true" {
-		c.audited("messages.restore", to.Vhost, to.Name, "")
-	}
-	return c.noContent()
 }
 
 // backupError converts the errors after which a later attempt may succeed. 507 tells the client that

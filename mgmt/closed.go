@@ -44,6 +44,10 @@ func putClosed(c *call) error {
 
 // deleteClosed handles DELETE /api/closed.
 func deleteClosed(c *call) error {
+	err := c.s.broker.GiveUpRestores(c.actor())
+	if err != nil {
+		return backupError(err)
+	}
 	return c.done(c.s.broker.ReopenToClients(c.r.Context(), c.actor()))
 }
 

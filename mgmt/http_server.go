@@ -87,6 +87,7 @@ type Server struct {
 	signOn       *SignOn
 	targetSize   int // Options.TargetClusterSize
 	nodeTags     map[string]string
+	parts        blockParts
 	onDeparture  func(report func(error)) // Options.OnDeparture
 
 	drained atomic.Bool // a standalone node is under maintenance

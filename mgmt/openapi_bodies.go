@@ -190,7 +190,12 @@ var operationBodies = []requestBody{
 			{name: "component", kind: "string", doc: "The parameter's component"},
 			{name: "name", kind: "string", doc: "The parameter's name"},
 			{name: "paused", kind: "boolean", doc: "Whether the links stay paused"},
-		}}},
+		}},
+			{name: "restore", kind: "string", doc: "The restore whose holds end"},
+			{name: "keep_links", kind: "boolean", doc: "Whether the pause of the links stays as it is"},
+			{name: "move", kind: "object", doc: "The record of a promotion. The cluster stores it, and reopens"},
+			{name: "definitions", kind: "object", doc: "Definitions to import last"},
+		},
 		example: `{"links":[{"vhost":"/","component":"shovel","name":"to-archive","paused":true}]}`,
 	},
 	{
@@ -199,5 +204,25 @@ var operationBodies = []requestBody{
 		example: `{"budget":67108864}`,
 	},
 	// The fields of this body are the names of the positions in a backup, so the schema allows any.
+	{
+		name: "BeginRestoreRequest", routes: []string{"POST /api/restore/begin"},
+		members: []input{
+			{name: "holds", kind: "array", doc: "The virtual hosts and queues to keep clients out of", open: true, members: []input{
+				{name: "vhost", kind: "string", doc: "The virtual host"},
+				{name: "queue", kind: "string", doc: "A queue, if not the whole virtual host is held"},
+				{name: "restore", kind: "string", doc: "A name for the restore"},
+			}},
+			{name: "forget", kind: "array", doc: "The sources whose blocks are to be stored again"},
+			{name: "keep_links", kind: "boolean", doc: "Whether the links go on running"},
+		},
+		example: `{"keep_links":true}`,
+	},
+	{
+		name: "RestoreRecordsRequest", routes: []string{"POST /api/restore/records"},
+		members: []input{{name: "records", kind: "array", doc: "The items of an archive's section amqpd_records", open: true, members: []input{
+			{name: "vhost", kind: "string", doc: "The record's virtual host"},
+		}}},
+		example: `{"records":[]}`,
+	},
 	{name: "RestorePositionsRequest", routes: []string{"POST /api/restore/positions"}, example: `{}`},
 }

@@ -11,7 +11,6 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/federation"
 	"amqpd/internal/link"
-	"amqpd/internal/topology"
 	"amqpd/mgmt/internal/shape"
 	"amqpd/policy"
 	"amqpd/shovel"
@@ -270,7 +269,8 @@ func globalParameter(c *call) error {
 
 // isAboutTenants reports whether a global parameter may say something about another tenant than the caller.
 func isAboutTenants(name string) bool {
-	return meta.IsFindingRecord(name) || strings.HasPrefix(name, topology.GlobalRecordPrefix)
+	return meta.IsFindingRecord(name) || meta.IsRestoreRecord(name) ||
+		strings.HasPrefix(name, meta.AppliedGlobalPrefix) || strings.HasPrefix(name, meta.RebindPrefix)
 }
 
 // putGlobalParameter handles PUT /api/global-parameters/{name}. The value may be any JSON, except that
@@ -283,6 +283,9 @@ func putGlobalParameter(c *call) error {
 	name := c.path("name")
 	if name == meta.ClosedParameter {
 		return errClosedParameter
+	}
+	if meta.IsRestoreRecord(name) || (strings.HasPrefix(name, meta.RebindPrefix) && !c.isAdministrator()) {
+		return errRestoreRecord
 	}
 	if name == meta.ClusterName {
 		if _, err := b.mandatoryText("value"); err != nil {
@@ -303,6 +306,9 @@ func deleteGlobalParameter(c *call) error {
 	}
 	if c.path("name") == meta.ClosedParameter {
 		return errClosedParameter
+	}
+	if meta.IsRestoreRecord(c.path("name")) {
+		return errRestoreRecord
 	}
 	return c.done(c.apply(meta.DeleteGlobalParameter{Name: c.path("name")}))
 }

@@ -151,6 +151,8 @@ var rights = []struct{ who, method, path, body string }{
 	{admins, "GET", "/health/checks/replica-contents/%2F", ""},
 	{admins, "GET", "/health/checks/replica-contents/%2F/q", ""},
 	{admins, "POST", "/backup/increment", ""},
+	{admins, "GET", "/restore", ""},
+	{admins, "POST", "/restore/records", ""},
 	{admins, "POST", "/restore/begin", ""},
 	{admins, "POST", "/restore/positions", ""},
 	{admins, "POST", "/restore/end", ""},

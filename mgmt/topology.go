@@ -60,7 +60,7 @@ func putOwnership(c *call) error {
 	}
 	c.endTurn() // what follows waits for the cluster
 	for _, home := range homes {
-		if command := a.recordCommand(home, records[home]); command != nil {
+		for _, command := range ownershipCommands(a.view, a.Name, home, records[home]) {
 			if err := c.apply(command); err != nil {
 				return err
 			}
@@ -158,7 +158,7 @@ func (a *application) readGlobal() error {
 		return err
 	}
 	a.broker.Objects = slices.DeleteFunc(topology.FromExport(export, ""), func(o topology.Object) bool { return o.Home() != "" })
-	for name, value := range meta.FindingRecords[string](a.view, topology.GlobalRecordPrefix) {
+	for name, value := range meta.FindingRecords[string](a.view, meta.AppliedGlobalPrefix) {
 		a.recordOf(name).Add([]byte(jsonText(value)))
 	}
 	return nil
@@ -274,33 +274,4 @@ func (a *application) agent(vhost string) (agent *broker.Agent, err error) {
 		a.agents[vhost], err = a.c.s.broker.AsUser(a.c.requester(), a.c.user, a.c.peer(), vhost)
 	}
 	return a.agents[vhost], err
-}
-
-// recordCommand returns the command that stores the name's record for a virtual host, or for the whole broker if home is "".
-// It returns nil if that record is stored already.
-func (a *application) recordCommand(home string, record topology.Record) meta.Command {
-	var stored []byte
-	var put, remove meta.Command
-	value := record.Value()
-	if home == "" {
-		name := topology.GlobalRecordPrefix + a.Name
-		put, remove = meta.PutGlobalParameter{Parameter: meta.GlobalParameter{Name: name, Value: value}}, meta.DeleteGlobalParameter{Name: name}
-		if p, exists := a.view.GlobalParameter(name); exists {
-			stored = p.Value
-		}
-	} else {
-		name := meta.AppliedPrefix + a.Name
-		put = meta.PutParameter{Parameter: meta.Parameter{Vhost: home, Component: meta.ComponentChecked, Name: name, Value: value}}
-		remove = meta.DeleteParameter{Vhost: home, Component: meta.ComponentChecked, Name: name}
-		if p, exists := a.view.Parameter(home, meta.ComponentChecked, name); exists {
-			stored = p.Value
-		}
-	}
-	switch {
-	case len(record) > 0 && !bytes.Equal(stored, value):
-		return put
-	case len(record) == 0 && stored != nil:
-		return remove
-	}
-	return nil
 }

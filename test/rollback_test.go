@@ -42,6 +42,7 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
+	"held":            {harmless: "the service stores nothing, and the release hides and ignores the records of restores"},
 	"FeatureAfter090": {harmless: "it is only announced"},
 
 	"internal_imported_lineage": {harmless: "the release keeps, and never exports, a global parameter with that prefix"},

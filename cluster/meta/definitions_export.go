@@ -34,6 +34,8 @@ type ExportOptions struct {
 	// Retired includes the retired queues, which are of use only together with their messages. They are
 	// exported as durable, because an import skips other queues with reserved names.
 	Retired bool
+	// Records adds the section SectionRecords.
+	Records bool
 }
 
 // Export writes all definitions in RabbitMQ 3.10's format (management-api §13.1). It omits all amq.*
@@ -59,6 +61,9 @@ func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 		x.vhost(v, o.Vhost)
 	} else {
 		x.everything(v, o)
+	}
+	if o.Records {
+		section(x, SectionRecords, v.archivedRecords())
 	}
 	return x.end()
 }

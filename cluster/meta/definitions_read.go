@@ -227,7 +227,7 @@ func (im *importer) globalParameter(it *item) []Command {
 	p := GlobalParameter{Name: it.ownName()}
 	it.object = fmt.Sprintf("global parameter '%s'", p.Name)
 	p.Value = it.any("value")
-	if p.Name == ClosedParameter { // no export has it, and a file must not close the cluster
+	if p.Name == ClosedParameter || IsRestoreRecord(p.Name) { // no export has it, and a file must not close the cluster
 		it.fail("name", errors.New("is reserved"))
 	}
 	if p.Name == ClusterName || p.Name == InternalClusterID {

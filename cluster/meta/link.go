@@ -171,7 +171,8 @@ func (v *View) LinkPositions() map[string]json.RawMessage {
 
 // isProgress reports whether a global parameter records progress. It changes often, and nothing follows from that.
 func isProgress(name string) bool {
-	return strings.HasPrefix(name, positionPrefix) || strings.HasPrefix(name, tablePrefix) || strings.HasPrefix(name, attendedPrefix)
+	return strings.HasPrefix(name, positionPrefix) || strings.HasPrefix(name, tablePrefix) || strings.HasPrefix(name, attendedPrefix) ||
+		strings.HasPrefix(name, loadsPrefix)
 }
 
 // TakesLinks reports whether links may run on the node: it is alive, no witness, and not being drained.

@@ -52,7 +52,7 @@ func TestRun_EndsWithItsTerminal(t *testing.T) {
 func TestHangup_DoesNotEndAServerOrAHalfDoneJob(t *testing.T) {
 	for line, want := range map[string]bool{
 		"": false, "serve": false, "rabbitmq-server": false, "standby run": false, "standby switch": false, "standby close": false,
-		"restore": false, "migrate": false, "queue move": false, "queue discard": true, "consume": true,
+		"standby recover": false, "restore": false, "migrate": false, "queue move": false, "queue discard": true, "consume": true,
 	} {
 		command, _, err := rootCommand().Find(strings.Fields(line))
 		if err != nil || endsWithHangup(command, true) != want {

@@ -106,6 +106,7 @@ var targetedCommands = map[string]*targeted{
 	"migrate":         {line: "--from amqp://$NEAR_ADDRESS --from-http $NEAR_URL --append", kind: nodeclient.Scripted}, // ends at --append
 	"standby run":     {line: "copy", kind: nodeclient.Scripted, needsNoNode: true},
 	"standby promote": {line: "copy", kind: nodeclient.FlagsOnly},
+	"standby recover": {line: "copy", kind: nodeclient.FlagsOnly},
 	"standby switch":  {line: "copy", kind: nodeclient.FlagsOnly},
 
 	"serve": nil, "config": nil, "check": nil, "damaged": nil, "version": nil, "completion": nil, "rabbitmq-server config": nil,

@@ -23,6 +23,8 @@ type Reader struct {
 	Unreadable, Expired map[int]int64
 	// Bytes has, by source, the size of the blocks that have been read. The bodies of their messages take no more than that.
 	Bytes []int64
+	// Largest has, by source, the size of the largest of those blocks.
+	Largest []int
 
 	from     io.Reader
 	tar      *tar.Reader
@@ -55,7 +57,7 @@ func NewReader(from io.Reader) (*Reader, error) {
 		return nil, err
 	}
 	r.Definitions, r.found = bytes.Clone(r.content.Bytes()), make([]int64, len(r.Manifest.Sources))
-	r.Bytes = make([]int64, len(r.Manifest.Sources))
+	r.Bytes, r.Largest = make([]int64, len(r.Manifest.Sources)), make([]int, len(r.Manifest.Sources))
 	return r, nil
 }
 
@@ -88,6 +90,7 @@ func (r *Reader) Next() (b Block, err error) {
 	}
 	r.found[b.Source] += int64(b.Messages)
 	r.Bytes[b.Source] += int64(len(b.Data))
+	r.Largest[b.Source] = max(r.Largest[b.Source], len(b.Data))
 	return b, nil
 }
 

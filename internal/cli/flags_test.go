@@ -49,7 +49,8 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 		"policy list":     "", "policy set": "p . max-length=5 --dry-run", "policy delete": "p --dry-run",
 		"node list": "", "node drain": "one@localhost --dry-run", "node resume": "one@localhost", "node remove": "one@localhost --dry-run",
 		"standby run": "copy", "standby status": t.TempDir(), "standby promote": "copy --dry-run", "standby switch": "copy --dry-run",
-		"standby close": "--dry-run", "standby reopen": "--dry-run",
+		"standby recover": "copy --dry-run",
+		"standby close":   "--dry-run", "standby reopen": "--dry-run",
 	}
 	for _, line := range []string{"queue declare q", "queue declare other", "exchange declare x", "exchange bind x q key", "policy set p ^none max-length=9"} {
 		n.ok(strings.Fields(line)...)

@@ -118,7 +118,6 @@ func (c *call) wasMember(name string) bool {
 }
 
 func (r *nodeRemove) planForRunning(c *call) (plan, error) {
-	c.awaitVoters() // another node may just have been removed
 	preview, err := c.previewNode(r.name, "leave")
 	if isGone(err) {
 		return plan{}, nil
@@ -302,7 +301,7 @@ func (r *nodeRemove) depart(c *call) (removed bool, err error) {
 		return false, nil
 	case nodeclient.HasStatus(err, http.StatusUnauthorized):
 		return false, err
-	case err != nil:
+	case err != nil: // such as a node that cannot give up its vote yet, and so keeps running
 		return false, passingError{err}
 	}
 	r.departed = time.Now()

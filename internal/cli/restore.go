@@ -32,8 +32,12 @@ messages are loaded. If a queue that gets messages already has some, nothing cha
 choose:
 
   --replace  purge the archive's queues first, with their deduplication keys, and bring back all of
-             its definitions, as --overwrite does. If it is interrupted, run it again
-  --append   add the messages behind those that are there
+             its definitions, with deleted users and old passwords
+  --append   add the messages behind those that are there, once. A repeated command adds them only to
+             queues that have been purged or deleted since, unless --again is given
+
+The virtual hosts that are restored refuse clients until they have all messages. --append and --queue
+leave the clients of existing virtual hosts alone. If the command is interrupted, repeat it.
 
 --replace shows what it will purge, and asks. Without a terminal, as in a timer or when standard
 input brings the archive, it needs --yes.
@@ -45,9 +49,9 @@ they are, also with --replace.
 All other queues, definitions and links stay as they are, also with --replace. So the node's present
 policies apply to the queue, and a binding whose exchange is gone is left out with a warning.
 
-A stream keeps its offsets, times, stored offsets and producer sequences. --replace deletes it and
-declares it again, with its bindings. If it has ever had a message, --append gives the messages new
-offsets and restores nothing else.
+A stream keeps its offsets, times, stored offsets and producer sequences, and its new messages get
+much higher offsets. --replace deletes it and declares it again, with its bindings. If it has ever
+had a message, --append gives the messages new offsets and restores nothing else.
 
 A retired queue (amq.retired.*) delivers its dead letters after the restore. If the node still has
 it, --replace deletes that one first, and --append keeps both.
@@ -85,6 +89,7 @@ func restoreCommand() *cobra.Command {
 	flags.BoolVar(&o.Check, "check", false, "only verify the archive")
 	flags.BoolVar(&o.Replace, "replace", false, "purge the archive's queues first")
 	flags.BoolVar(&o.Append, "append", false, "add the messages behind those that are there")
+	flags.BoolVar(&o.Again, "again", false, "with --append, add the messages even if an earlier run has added them")
 	flags.BoolVar(&o.Links, "links", false, "also start the links to other brokers")
 	addImportFlags(flags, &o.Choices)
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask before --replace purges")
@@ -105,6 +110,8 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 	switch {
 	case o.Replace && o.Append:
 		return usageError("--replace and --append exclude each other")
+	case o.Again && !o.Append:
+		return usageError("--again needs --append; every other restore can be repeated without it")
 	case len(o.Queues) > 0 && (o.Overwrite || o.Links):
 		return usageError("--queue restores no other definitions and no links, so it excludes --overwrite and --links")
 	}
@@ -130,11 +137,14 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 		o.Agree = c.confirmPurges
 	}
 	began := time.Now()
-	messages, err := restore.Restore(&c.work, o.Options)
+	r, err := restore.Restore(&c.work, o.Options)
 	if err != nil {
 		return err
 	}
-	result, counted := object{"messages": messages, "dry_run": o.DryRun}, terminal.Counted(messages, "message")
+	result, counted := object{"messages": r.Messages, "dry_run": o.DryRun}, terminal.Counted(r.Messages, "message")
+	if r.WasDone {
+		return c.report(result, "These messages have been restored already, so nothing was changed. --again adds them a second time.")
+	}
 	if o.DryRun {
 		return c.report(result, "Dry run: would restore %s.", counted)
 	}
@@ -144,12 +154,12 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 
 // check verifies the archive without a node.
 func (o *restoreFlags) check(c *operationCall) error {
-	c.warnOfIdleFlags("--check changes nothing", "replace", "append", "links", "overwrite", "discard", "yes")
-	messages, err := restore.Restore(&c.work, o.Options)
+	c.warnOfIdleFlags("--check changes nothing", "replace", "append", "again", "links", "overwrite", "discard", "yes")
+	r, err := restore.Restore(&c.work, o.Options)
 	if err != nil || !c.json {
 		return err
 	}
-	return c.printJSON(object{"messages": messages})
+	return c.printJSON(object{"messages": r.Messages})
 }
 
 // scope names the virtual hosts that the restore changes.

@@ -33,6 +33,7 @@ func standbyCommand() *cobra.Command {
   amqpd standby promote copy --url http://admin:secret@site-b:15672`,
 	}, forWholeCluster(withTarget(nodeclient.Scripted, standbyRunCommand())), standbyStatusCommand(),
 		forWholeCluster(withTarget(nodeclient.FlagsOnly, standbyPromoteCommand())), forWholeCluster(withTarget(nodeclient.FlagsOnly, standbySwitchCommand())),
+		forWholeCluster(withTarget(nodeclient.FlagsOnly, standbyRecoverCommand())),
 		forWholeCluster(standbyCloseCommand()), forWholeCluster(standbyReopenCommand()))
 }
 

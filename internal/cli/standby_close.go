@@ -15,6 +15,7 @@ import (
 
 	"amqpd/internal/closure"
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/restore"
 	"amqpd/internal/standby"
 	"amqpd/internal/terminal"
 )
@@ -227,7 +228,8 @@ func standbyReopenCommand() *cobra.Command {
 		Use:   "reopen",
 		Short: "Let clients into a closed cluster again",
 		Long: `Admit clients again, and start the shovels and federation links that closing has paused. Never open
-a site whose messages another site is serving. --url may list several nodes, with commas.`,
+a site whose messages another site is serving. The command also gives up a restore that was
+interrupted, and lets clients into what that restore was holding. --url may list several nodes, with commas.`,
 		Example: `  amqpd standby reopen
   amqpd standby reopen --url http://admin:secret@a1:15672,http://a2:15672`,
 	}), func(c *call, _ []string) error { return c.reopen(k) })
@@ -246,8 +248,7 @@ func (c *call) reopen(k consent) error {
 		return err
 	}
 	if !state.Closed {
-		c.where = c.place()
-		return c.report(state, "The cluster is open already.")
+		return c.giveUpRestores(k)
 	}
 	var totals overview
 	if err := c.get(path("overview"), &totals); err != nil {
@@ -261,6 +262,33 @@ func (c *call) reopen(k consent) error {
 	p := plan{
 		question: "Reopen the cluster to clients?", preview: state, losses: []string{risk},
 		effects: []string{"The cluster is closed " + state.Origin() + ".", "Clients will be admitted, and shovels and federation links will start."},
+	}
+	if agreed, err := c.confirm(k, p); !agreed {
+		return err
+	}
+	if err := c.do(http.MethodDelete, standby.ClosedRoute, nil, nil); err != nil {
+		return err
+	}
+	return c.report(closure.State{}, "The cluster is open to clients.")
+}
+
+// giveUpRestores is amqpd standby reopen for a cluster that is open, apart from what an unfinished restore may be holding.
+func (c *call) giveUpRestores(k consent) error {
+	var progress restore.Progress
+	err := c.get("/api/restore", &progress)
+	if err != nil && !lacksRoute(err) && !nodeclient.HasStatus(err, http.StatusNotImplemented) { // release 0.9.0 holds nothing
+		return err
+	}
+	if len(progress.Holds) == 0 {
+		c.where = c.place()
+		return c.report(closure.State{}, "The cluster is open already.")
+	}
+	p := plan{
+		question: "Give up the restore, and let clients in?", preview: object{"holds": progress.Holds},
+		losses: []string{"A restore has not finished, so messages may be missing. To get them, repeat that command instead."},
+	}
+	for _, h := range progress.Holds[:min(len(progress.Holds), recoveryLines)] {
+		p.effects = append(p.effects, "A restore holds "+h.String()+".")
 	}
 	if agreed, err := c.confirm(k, p); !agreed {
 		return err

@@ -17,6 +17,9 @@ import (
 
 const discardUsage = "go on even if a queue's limits drop some of its messages on the target"
 
+// newStandbyHint ends a promotion and a switchover. A standby follows only the disks of its own primary.
+const newStandbyHint = "The new site has no standby yet. Start one with a new directory."
+
 // standbyPromotion holds the flags and the state of amqpd standby promote.
 type standbyPromotion struct {
 	consent
@@ -33,7 +36,7 @@ func standbyPromoteCommand() *cobra.Command {
 		Short: "After the loss of the primary, load the copy into an empty cluster",
 		Long: `Load the newest complete point into the empty cluster that --url names, and start its links to
 other brokers. The target refuses clients until it has all messages. If the command is interrupted,
-repeat it.
+repeat it. Once it has succeeded, a repetition changes nothing.
 
 What the primary has confirmed after that point is lost, and what was consumed since is delivered
 again. So the command refuses while the primary serves clients: "amqpd standby switch" loses
@@ -62,6 +65,16 @@ func (p *standbyPromotion) run(c *call, args []string) error {
 		return err
 	}
 	defer d.Close()
+	move, err := site.finishedMove(d)
+	if err != nil {
+		return err
+	}
+	if move != nil {
+		return p.reportDone(c, d, move)
+	}
+	if err := site.checkFirstMove(); err != nil {
+		return err
+	}
 	export, promotion, err := p.plan(site, d, p.at)
 	if err == nil && p.dryRun {
 		err = site.try(export)
@@ -72,10 +85,10 @@ func (p *standbyPromotion) run(c *call, args []string) error {
 	if proceed, err := c.confirm(p.consent, promotion); !proceed {
 		return err
 	}
-	messages, err := site.load(export)
+	messages, err := site.load(d, export, false)
 	switch {
-	case err != nil && site.isOpen:
-		return fmt.Errorf("%w. The target has all messages; do not promote again. If it is still closed, open it with amqpd standby reopen", err)
+	case err != nil && site.mayBeOpen:
+		return fmt.Errorf("%w. The target has all messages, and may be open; repeat this command, which finds out", err)
 	case err != nil && site.isLoading:
 		return fmt.Errorf("%w. The target stays closed to clients; repeat this command", err)
 	case err != nil:
@@ -83,8 +96,24 @@ func (p *standbyPromotion) run(c *call, args []string) error {
 	}
 	c.say("Point your clients at the new site. So that the old site cannot serve clients if it returns, run this with a login of the old site:")
 	c.say("  %s", fencingCommand(p.status.Primary))
+	c.say("Keep the standby running. Once the old site is back and closed, amqpd standby recover fetches the messages that this point lacks.")
+	c.say(newStandbyHint)
 	return c.report(object{"point": export.Point, "messages": messages}, "Promoted the %s, with %s.",
 		describePoint(export.Point, &p.status), terminal.Counted(messages, "message"))
+}
+
+// reportDone ends a promotion that an earlier run has finished. That is a failure if --at asks for another point.
+func (p *standbyPromotion) reportDone(c *call, d *standby.Directory, move *standby.Move) error {
+	when := standby.FormatTime(move.Point)
+	if !p.at.IsZero() {
+		point, err := d.Choose(p.at)
+		if err != nil || !point.Time.Equal(move.Point) {
+			return fmt.Errorf("the target is the working site already, with the point of %s, so nothing was changed. "+
+				"amqpd restore --at --replace takes it to another point", when)
+		}
+	}
+	c.where = c.place()
+	return c.report(object{"messages": 0, "done_already": true}, "The target has been promoted already, with the point of %s, so nothing was changed.", when)
 }
 
 // fencingCommand returns the command that closes the old site. The URLs of its nodes have no login, and may be unknown.
@@ -113,7 +142,7 @@ func (p *standbyPromotion) plan(site *newSite, d *standby.Directory, at time.Tim
 	if err != nil {
 		return nil, plan{}, err
 	}
-	export, err := d.Export(point, standby.ExportOptions{JumpStreams: true})
+	export, err := d.Export(point, standby.ExportOptions{})
 	if err != nil {
 		return nil, plan{}, err
 	}

@@ -49,6 +49,14 @@ func (s *standbySwitch) run(c *call, args []string) error {
 		return err
 	}
 	defer stop()
+	isDone, err := s.isDone(site)
+	if err != nil {
+		return err
+	}
+	if isDone {
+		c.where = c.place()
+		return c.report(object{"messages": 0, "done_already": true}, "The target has taken the primary's place already, so nothing was changed.")
+	}
 	switchover, err := s.plan(site)
 	if err != nil {
 		return err
@@ -59,15 +67,39 @@ func (s *standbySwitch) run(c *call, args []string) error {
 	began := time.Now()
 	messages, err := s.move(site)
 	switch {
-	case err != nil && site.isOpen:
-		return fmt.Errorf("%w. The target has all messages, so only the target may be opened, with amqpd standby reopen. Keep the old site closed", err)
+	case err != nil && site.mayBeOpen:
+		return fmt.Errorf("%w. The target has all messages, and may be open. Keep the old site closed, and repeat this command", err)
 	case err != nil:
 		return fmt.Errorf("%w. The old site may be closed, but has all messages, and the target has served none of them. "+
 			"Repeat this command, or open the old site with amqpd standby reopen. Do not open the target", err)
 	}
 	c.say("Point your clients at the new site. The old site stays closed, and this standby still follows the old site.")
+	c.say(newStandbyHint)
 	took := time.Since(began).Round(10 * time.Millisecond)
 	return c.report(object{"messages": messages, "seconds": took.Seconds()}, "Switched over with %s in %s.", terminal.Counted(messages, "message"), took)
+}
+
+// isDone reports whether an earlier run has finished the switchover. A primary that is open again after a switchover is the
+// working site once more, so its copy may open another.
+func (*standbySwitch) isDone(site *newSite) (bool, error) {
+	d, err := standby.Open(site.dir)
+	if err != nil {
+		return false, err
+	}
+	defer d.Close()
+	move, err := site.finishedMove(d)
+	if err != nil {
+		return false, err
+	}
+	isOpen, _ := site.primaryIsOpen() // takePoint explains why the primary cannot be asked
+	switch {
+	case move != nil && isOpen:
+		return false, errors.New("the target has taken the primary's place before, and both sites admit clients, so nothing was changed. " +
+			"Close the one that is not in use. To switch over again, start the target with empty data directories")
+	case move != nil || isOpen:
+		return move != nil, nil
+	}
+	return false, site.checkFirstMove()
 }
 
 // takePoint has the standby take a complete point, and prepares its export. The caller closes the directory.
@@ -104,13 +136,8 @@ func (s *standbySwitch) plan(site *newSite) (plan, error) {
 		return plan{}, err
 	}
 	defer d.Close()
-	status, _ := d.Status(site.ctx)
-	isPrimary, err := status.IsPrimary(site.ctx, site.node)
-	if err != nil {
+	if err := site.checkNotPrimary(d); err != nil {
 		return plan{}, err
-	}
-	if isPrimary {
-		return plan{}, errors.New("the target is the primary itself, so nothing was changed; --url names the empty cluster that takes the primary's place")
 	}
 	warnings, err := site.check(export)
 	if err == nil {
@@ -131,6 +158,9 @@ func (s *standbySwitch) plan(site *newSite) (plan, error) {
 
 // move closes the primary, and loads its last point into the target.
 func (s *standbySwitch) move(site *newSite) (messages int64, err error) {
+	if err := standby.ForgetMove(site.dir); err != nil { // or an interruption would leave the note of an earlier move in the way
+		return 0, err
+	}
 	reason := fmt.Sprintf("it was switched over to the cluster %s at %s", site.node.ClusterName(site.ctx), standby.FormatTime(time.Now()))
 	if err := standby.Reach(site.dir).Closed(site.ctx, http.MethodPut, object{"reason": reason}, nil); err != nil {
 		return 0, fmt.Errorf("the primary cannot be closed: %s", err.Error())
@@ -141,5 +171,5 @@ func (s *standbySwitch) move(site *newSite) (messages int64, err error) {
 		return 0, err
 	}
 	defer d.Close()
-	return site.load(export)
+	return site.load(d, export, true)
 }

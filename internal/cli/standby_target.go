@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -41,7 +42,7 @@ type newSite struct {
 	discard bool // see importer.Choices
 
 	isLoading bool // the cluster is closed with loadingReason
-	isOpen    bool // it has all messages, and has been opened
+	mayBeOpen bool // it has all messages, and has been told to open
 }
 
 // withNamedTarget corrects the help of a command that calls connectToNewSite, which reads no variables.
@@ -76,33 +77,92 @@ func (c *call) connectToNewSite(dir string, discard bool) (site *newSite, stop f
 	return &newSite{call: c, run: run, dir: dir, discard: discard}, stop, nil
 }
 
-// check fails if the target could not take a point. It returns warnings, and changes nothing.
-func (s *newSite) check(e *standby.Export) (warnings []string, err error) {
-	var state closedState
-	err = s.get(standby.ClosedRoute, &state)
-	if nodeclient.HasStatus(err, http.StatusNotFound) {
-		return nil, errors.New("the target needs amqpd 0.9.0 or later")
-	}
+// lastMove returns the target's record of the move that has made it the working site, or nil.
+func (s *newSite) lastMove() (move *standby.Move, err error) {
+	progress, err := restore.ReadProgress(s.run)
 	if err != nil {
 		return nil, err
 	}
+	err = json.Unmarshal(progress.Move, &move)
+	return move, err
+}
+
+// finishedMove returns the record of a move from the directory's primary, if that move has made the target the working site.
+// It fails if the target works in place of another primary. It also sets isLoading.
+func (s *newSite) finishedMove(d *standby.Directory) (*standby.Move, error) {
+	move, err := s.lastMove()
+	if err != nil {
+		return nil, err
+	}
+	var state closedState
+	err = s.persist(func() error { return s.get(standby.ClosedRoute, &state) })
 	s.isLoading = state.Closed && state.Reason == loadingReason
+	switch {
+	case err != nil || move == nil || state.Closed: // a closed site that has once taken over may do so again
+		return nil, err
+	case slices.ContainsFunc(d.Points(), move.IsFrom):
+		return move, nil
+	}
+	if err := s.checkNotPrimary(d); err != nil {
+		return nil, err
+	}
+	return nil, fmt.Errorf("the target %s is a working site that has taken the place of another primary, so nothing was changed. "+
+		"If it is not needed any more, start it with empty data directories", s.node.ClusterName(s.ctx))
+}
+
+// checkNotPrimary fails if the target is the cluster that the directory is a copy of.
+func (s *newSite) checkNotPrimary(d *standby.Directory) error {
+	status, _ := d.Status(s.ctx)
+	return s.persist(func() error {
+		isPrimary, err := status.IsPrimary(s.ctx, s.node)
+		if isPrimary {
+			return errors.New("the target is the primary itself, so nothing was changed; --url names the empty cluster that takes the primary's place")
+		}
+		return err
+	})
+}
+
+// checkFirstMove fails if the copy has opened another site. Both would then serve the same messages.
+func (s *newSite) checkFirstMove() error {
+	earlier := standby.LastMove(s.dir)
+	if earlier == "" || s.isLoading {
+		return nil
+	}
+	return fmt.Errorf("this copy has already been loaded into the cluster %s, and would now open a second site, so nothing was changed. "+
+		"For a rehearsal or a test system, use amqpd restore %s. If that cluster is no longer in use, delete %s", earlier, s.dir, standby.MoveNote(s.dir))
+}
+
+// primaryIsOpen asks the primary, through the running standby, whether it admits clients.
+func (s *newSite) primaryIsOpen() (bool, error) {
+	var state closedState
+	err := standby.Reach(s.dir).Closed(s.ctx, http.MethodGet, nil, &state)
+	return err == nil && !state.Closed, err
+}
+
+// persist repeats a request while a proxy answers in place of the target.
+func (s *newSite) persist(request func() error) error { return importer.Persist(s.ctx, request) }
+
+// check fails if the target could not take a point. It returns warnings, and changes nothing.
+func (s *newSite) check(e *standby.Export) (warnings []string, err error) {
 	if s.isLoading { // its disk has a part of the point already
 		return []string{"An earlier promotion or switchover to this cluster was interrupted. What that has loaded will be replaced."}, nil
 	}
 	if err := s.checkEmpty(); err != nil {
 		return nil, err
 	}
-	warnings, err = s.checkDisks(e.NeededBytes)
-	if earlier := standby.LastMove(s.dir); earlier != "" {
-		warnings = append(warnings, fmt.Sprintf("This copy was loaded before, into the cluster %s. If that cluster has taken the primary's "+
-			"place, this command opens a second site, which lacks what that cluster has got since.", earlier))
-	}
-	return warnings, err
+	return s.checkDisks(e.NeededBytes)
+}
+
+func (s *newSite) takeCensus() (census *importer.Census, err error) {
+	err = s.persist(func() error {
+		census, err = importer.TakeCensus(s.ctx, s.node)
+		return err
+	})
+	return census, err
 }
 
 func (s *newSite) checkEmpty() error {
-	census, err := importer.TakeCensus(s.ctx, s.node)
+	census, err := s.takeCensus()
 	if err != nil {
 		return err
 	}
@@ -127,7 +187,8 @@ func (s *newSite) checkDisks(needed int64) (warnings []string, err error) {
 		Free  *int64 `json:"disk_free"`
 		Limit int64  `json:"disk_free_limit"`
 	}
-	if err := s.get("/api/nodes?columns=name,disk_free,disk_free_limit", &nodes); err != nil {
+	err = s.persist(func() error { return s.get("/api/nodes?columns=name,disk_free,disk_free_limit", &nodes) })
+	if err != nil {
 		return nil, err
 	}
 	total := int64(0)
@@ -149,7 +210,10 @@ func (s *newSite) checkDisks(needed int64) (warnings []string, err error) {
 
 // options returns those of the restore of a point.
 func (s *newSite) options(e *standby.Export) restore.Options {
-	return restore.Options{Choices: importer.Choices{Discard: s.discard}, Path: s.dir, Archive: e.Open, Replace: true, Links: true}
+	return restore.Options{
+		Choices: importer.Choices{Discard: s.discard, Overwrite: true}, Path: s.dir, Archive: e.Open, Replace: true, Links: true,
+		Move: standby.Move{Primary: e.Primary(), Point: e.Time},
+	}
 }
 
 // try makes all checks of a restore, which reads the whole point.
@@ -160,42 +224,46 @@ func (s *newSite) try(e *standby.Export) error {
 	return s.inOneLine(err)
 }
 
-// load closes the target, restores a point, compares the counts, and opens the target. The target opens before the caller's
-// own user is restored, because the caller's password may end with that.
-func (s *newSite) load(e *standby.Export) (messages int64, err error) {
+// load closes the target, restores a point, compares the counts, and opens the target. isLast says that the primary has had
+// nothing after that point.
+func (s *newSite) load(d *standby.Directory, e *standby.Export, isLast bool) (messages int64, err error) {
 	o, name := s.options(e), s.node.ClusterName(s.ctx) // the restore gives the cluster the primary's name
+	o.Exact = isLast
 	o.BeforeChanges = func() error {
 		wasLoading := s.isLoading
-		if err := s.do(http.MethodPut, standby.ClosedRoute, object{"reason": loadingReason}, nil); err != nil {
+		err := s.persist(func() error { return s.do(http.MethodPut, standby.ClosedRoute, object{"reason": loadingReason}, nil) })
+		if err != nil {
 			return err
 		}
 		s.isLoading = true
 		if wasLoading {
 			return nil
 		}
-		err := s.checkEmpty() // a client may have published since the first check
-		if err != nil && s.do(http.MethodDelete, standby.ClosedRoute, nil, nil) == nil {
+		err = s.checkEmpty() // a client may have published since the first check
+		if err != nil && s.persist(func() error { return s.do(http.MethodDelete, standby.ClosedRoute, nil, nil) }) == nil {
 			s.isLoading = false
 		}
 		return err
 	}
-	o.BeforeLogins = func() error {
+	o.BeforeOpening = func() error {
 		if err := s.compareCounts(e); err != nil {
 			return err
 		}
-		standby.NoteMove(s.dir, name)
-		s.isOpen = true // even a request that fails may have taken effect
-		return s.do(http.MethodDelete, standby.ClosedRoute, nil, nil)
+		if err := d.NoteMove(name, e.Point); err != nil {
+			s.say("Warning: the directory cannot record this, which amqpd standby recover would need: %v", err)
+		}
+		s.mayBeOpen = true // even a request that fails may have taken effect
+		return nil
 	}
-	messages, err = restore.Restore(s.run, o)
-	return messages, s.inOneLine(err)
+	result, err := restore.Restore(s.run, o)
+	return result.Messages, s.inOneLine(err)
 }
 
 // compareCounts fails if a queue of the target has fewer messages than the point, although none of them can have expired.
 func (s *newSite) compareCounts(e *standby.Export) error {
 	var short string
 	err := s.run.Wait(countWait, func() (bool, error) {
-		census, err := importer.TakeCensus(s.ctx, s.node)
+		census, err := s.takeCensus()
 		if err != nil {
 			return false, err
 		}

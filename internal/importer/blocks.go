@@ -23,13 +23,45 @@ const (
 	retryPause = 200 * time.Millisecond
 )
 
-// PostBlock posts a block to a route below /api/restore. It retries during a failover, and after an alarm
-// unless onAlarm returns an error.
-func PostBlock(ctx context.Context, node *nodeclient.Client, target string, block []byte, onAlarm func(error) error) error {
-	again := false
-	for deadline := time.Now().Add(blockTimeout); ctx.Err() == nil; {
+// mayPass reports whether a request that has failed may succeed if it is sent again. That is so if the node has not answered,
+// or is unavailable for now. A proxy's answer is not the node's, but its limit on bodies and its redirect will not change.
+func mayPass(err error) bool {
+	if proxy, isProxy := errors.AsType[*nodeclient.ProxyError](err); isProxy {
+		return proxy.Status != http.StatusRequestEntityTooLarge && proxy.Location == ""
+	}
+	if refusal, isNode := errors.AsType[*nodeclient.Error](err); isNode {
+		return refusal.Status == http.StatusServiceUnavailable
+	}
+	return true
+}
+
+// pause waits between two attempts, and reports whether ctx has outlasted that.
+func pause(ctx context.Context) bool {
+	select {
+	case <-time.After(retryPause):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// Persist repeats a request while a proxy answers in place of the node, for at most blockTimeout. The node may have carried
+// out any attempt, so a repetition must do no harm.
+func Persist(ctx context.Context, request func() error) error {
+	deadline := time.Now().Add(blockTimeout)
+	for {
+		err := request()
+		if !nodeclient.FromProxy(err) || !mayPass(err) || time.Now().After(deadline) || !pause(ctx) {
+			return err
+		}
+	}
+}
+
+// PostBlock posts a block to a route below /api/restore. It retries during a failover, and after an alarm unless onAlarm
+// returns an error. again says that the node may have stored some of the block before.
+func PostBlock(ctx context.Context, node *nodeclient.Client, target string, block []byte, again bool, onAlarm func(error) error) error {
+	deadline := time.Now().Add(blockTimeout)
+	for {
 		err := node.Do(ctx, http.MethodPost, fmt.Sprint(target, "&again=", again), bytes.NewReader(block), nil)
-		refused := (*nodeclient.Error)(nil)
 		switch {
 		case err == nil:
 			return nil
@@ -38,17 +70,15 @@ func PostBlock(ctx context.Context, node *nodeclient.Client, target string, bloc
 				return err
 			}
 			deadline = time.Now().Add(blockTimeout)
-		case errors.As(err, &refused) && refused.Status != http.StatusServiceUnavailable, time.Now().After(deadline):
+		case !mayPass(err) || time.Now().After(deadline):
 			return nodeclient.WithoutURL(err)
 		default:
 			again = true
 		}
-		select {
-		case <-time.After(retryPause):
-		case <-ctx.Done():
+		if !pause(ctx) {
+			return context.Cause(ctx)
 		}
 	}
-	return context.Cause(ctx)
 }
 
 // SetPositions tells the target how far the shovels of an archive had come.

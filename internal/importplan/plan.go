@@ -22,8 +22,11 @@ type Target struct {
 
 // Options varies an import.
 type Options struct {
-	Overwrite   bool // also undo what was changed or deleted on the target
-	OnlyAdd     bool // change no object that the target has, unless Overwrite is set
+	Overwrite bool // also undo what was changed or deleted on the target
+	OnlyAdd   bool // change no object that the target has, unless Overwrite is set
+	// OwnPast means that the definitions are a backup of the target. That proves that each of their logins once existed there,
+	// so a login that is missing or different has been revoked or changed on purpose. It stays so, unless Overwrite is set.
+	OwnPast     bool
 	ServerNamed bool // the target takes queues with reserved names
 
 	// Arriving has the messages that will be loaded into each queue regardless of its limits.
@@ -100,7 +103,6 @@ type planner struct {
 	left      map[string]bool       // the ids with the action leaveOut
 	needed    map[string]bool       // by id
 	fleeting  map[string]bool       // the ids of existing objects for which mayGo is true
-	ownPast   bool                  // the definitions were exported from the target itself
 }
 
 // Make returns the plan for importing definitions. It changes none of its arguments.
@@ -157,18 +159,7 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 			x.needed[idOf(vhosts, n.Vhost)] = true
 		}
 	}
-	id := clusterID(incoming)
-	x.ownPast = id != "" && id == clusterID(target.Definitions)
 	return x
-}
-
-func clusterID(d Definitions) string {
-	for _, it := range itemsOf(d, globalParameters) {
-		if it["name"] == meta.InternalClusterID {
-			return text(it["value"])
-		}
-	}
-	return ""
 }
 
 func (x *planner) decide(o object) action {
@@ -192,7 +183,9 @@ func (x *planner) decide(o object) action {
 		return update
 	case o.name == queues || o.name == exchanges:
 		return differs
-	case !x.Overwrite && (x.OnlyAdd || imported && now.digest() != last):
+	case !x.Overwrite && (x.OnlyAdd || (imported && now.digest() != last)):
+		return keepChanged
+	case !x.Overwrite && x.OwnPast && (o.isLogin() || o.name == topicPermissions):
 		return keepChanged
 	}
 	return update
@@ -214,8 +207,7 @@ func (x *planner) decideMissing(o object, needs []string) action {
 		returns = returns || x.added[id]
 	}
 	_, imported := x.target.Last[o.key()]
-	// A backup of the target proves that the login once existed there.
-	revoked := x.OnlyAdd && x.ownPast && (o.name == users || o.name == permissions)
+	revoked := x.OwnPast && o.isLogin()
 	if (imported || revoked) && !x.Overwrite && !returns && !x.needed[o.id] && !x.endsByItself(o) {
 		return keepDeleted
 	}

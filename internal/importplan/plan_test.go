@@ -76,7 +76,8 @@ func TestMake_Actions(t *testing.T) {
 		},
 		"other properties":  {nil, defs{vhostV, transientQ}, defs{vhostV, queueQ}, Options{Overwrite: true}, "differs queue"},
 		"only add":          {nil, defs{userU("0")}, defs{userU("1"), vhostV}, Options{OnlyAdd: true}, "keep user, add virtual host"},
-		"revoked login":     {nil, defs{clusterA}, defs{clusterA, userU("1")}, Options{OnlyAdd: true}, "deleted user"},
+		"revoked login":     {nil, defs{clusterA}, defs{clusterA, userU("1")}, Options{OwnPast: true}, "deleted user"},
+		"changed password":  {nil, defs{userU("0")}, defs{userU("1")}, Options{OwnPast: true}, "keep user"},
 		"another's login":   {nil, nil, defs{clusterA, userU("1")}, Options{OnlyAdd: true}, "add user, add global parameter"},
 		"a source's record": {nil, nil, defs{`'global_parameters':[{'name':'` + RecordName(0) + `','value':''}]`}, Options{}, ""},
 		"name of a server": {

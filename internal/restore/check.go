@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -17,8 +18,8 @@ import (
 	"amqpd/internal/holdings"
 	"amqpd/internal/importer"
 	"amqpd/internal/importplan"
-	"amqpd/internal/nodeclient"
 	"amqpd/internal/operation"
+	"amqpd/internal/terminal"
 	"amqpd/policy"
 )
 
@@ -69,7 +70,9 @@ func (x *restoration) awaitQueues() error {
 func (x *restoration) readQueues() (unavailable []string, stale bool, err error) {
 	var queues []targetQueue
 	var cluster importer.Leadership
-	err = errors.Join(x.Get("/api/queues?columns="+targetQueueColumns, &queues), x.Get(importer.LeadershipRoute, &cluster))
+	err = errors.Join(
+		x.call(x.Ctx, http.MethodGet, "/api/queues?columns="+targetQueueColumns, nil, &queues),
+		x.call(x.Ctx, http.MethodGet, importer.LeadershipRoute, nil, &cluster))
 	if err != nil {
 		return nil, false, err
 	}
@@ -106,6 +109,9 @@ func (x *restoration) check(target *importplan.Target, archived object) error {
 	if err := x.tryDefinitions(); err != nil {
 		return err
 	}
+	if err := x.tryLargestBlock(); err != nil {
+		return err
+	}
 	undecided, err := x.undecidedObstacles(target, archived)
 	if err != nil {
 		return err
@@ -124,11 +130,22 @@ func (x *restoration) tryDefinitions() error {
 	parameters := append([]map[string]any{}, importer.SectionItems(tried, "parameters")...) // not nil, which would be null in JSON
 	tried["parameters"] = slices.DeleteFunc(parameters, func(p map[string]any) bool { return p["component"] == "vhost-limits" })
 	all, _ := json.Marshal(tried) // what was decoded can be encoded
-	err := x.sendDefinitions(x.Ctx, trialRoute, all)
-	if nodeclient.HasStatus(err, http.StatusNotFound) || nodeclient.HasStatus(err, http.StatusMethodNotAllowed) { // 0.5.0 lacks the route
-		return nil
+	return x.sendDefinitions(x.Ctx, trialRoute, all)
+}
+
+// tryLargestBlock fails if the node's memory cannot take the largest block, or if a proxy refuses a request of the size of its
+// parts. The request is a trial of no definitions, filled up with spaces.
+func (x *restoration) tryLargestBlock() error {
+	if int64(x.largest) > x.progress.LargestBlock {
+		return operation.Fail(operation.ExitData, "the archive has a message of about %s, but the node's memory allows only %s; raise its memory-limit. Nothing was changed.",
+			terminal.Size(int64(x.largest)), terminal.Size(x.progress.LargestBlock))
 	}
-	return err
+	filler := bytes.Repeat([]byte(" "), min(x.largest, maxRequest))
+	err := x.postDefinitions(x.Ctx, trialRoute, append([]byte("{}"), filler...))
+	if err != nil && !isTooLarge(err) { // the node's own limit for definitions does not apply to blocks
+		return fmt.Errorf("a request of %s does not reach the node: %w. Nothing was changed", terminal.Size(int64(len(filler))), err)
+	}
+	return nil
 }
 
 func (x *restoration) exclusiveObstacles() (obstacles []string) {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/internal/importer"
+	"amqpd/internal/link"
 	"amqpd/internal/nodeclient"
 	"amqpd/internal/operation"
 )
@@ -24,27 +26,81 @@ var importOrder = []string{
 	"users", "vhosts", "permissions", "topic_permissions", "exchanges", "global_parameters", "policies", "parameters", "queues", "bindings",
 }
 
+// stagedDefinitions has the definitions of an archive, by when they are imported.
+type stagedDefinitions struct {
+	early []byte
+	// lateParameters come after the messages. They are the links, and the limits of virtual hosts, which may have been set below
+	// the number of queues.
+	lateParameters []json.RawMessage
+	links          []linkParameter
+	ownUser        []json.RawMessage // comes last, because the archive may give the caller another password
+}
+
+func splitDefinitions(definitions []byte, user string) (d stagedDefinitions, err error) {
+	var sections map[string]json.RawMessage
+	err = json.Unmarshal(definitions, &sections)
+	if err != nil {
+		return d, err
+	}
+	d.lateParameters, d.ownUser = []json.RawMessage{}, []json.RawMessage{}
+	for _, section := range []string{"users", "parameters"} {
+		if sections[section] == nil {
+			continue
+		}
+		var items []json.RawMessage
+		err = json.Unmarshal(sections[section], &items)
+		if err != nil {
+			return d, err
+		}
+		items = slices.DeleteFunc(items, func(item json.RawMessage) bool {
+			var p linkParameter
+			_ = json.Unmarshal(item, &p) // the node names what is invalid
+			switch {
+			case section == "users" && p.Name == user:
+				d.ownUser = append(d.ownUser, item)
+			case p.Component == "vhost-limits":
+				d.lateParameters = append(d.lateParameters, item)
+			case slices.Contains(link.Components, p.Component):
+				d.lateParameters, d.links = append(d.lateParameters, item), append(d.links, p)
+			default:
+				return false
+			}
+			return true
+		})
+		sections[section], _ = json.Marshal(items) // what was decoded can be encoded
+	}
+	d.early, _ = json.Marshal(sections)
+	return d, nil
+}
+
 func (x *restoration) importDefinitions(ctx context.Context, definitions []byte) error {
 	return x.sendDefinitions(ctx, importRoute, definitions)
 }
 
-// sendDefinitions sends definitions to a route. A node can hold more definitions than it accepts in one request, so what it
-// refuses as too large is sent in two halves. The halves keep the order of a single import, so an interruption between them
-// leaves the same state as an interrupted import.
+// sendDefinitions sends definitions to a route. What exceeds maxRequest, or what the node refuses as too large, is sent in two
+// halves. The halves keep the order of a single import, so an interruption between them leaves the same state as an
+// interrupted import.
 func (x *restoration) sendDefinitions(ctx context.Context, route string, definitions []byte) error {
-	refusal := x.postDefinitions(ctx, route, definitions)
-	if !isTooLarge(refusal) {
-		return explainRefusal(refusal)
+	var refusal error
+	if len(definitions) <= maxRequest {
+		refusal = x.postDefinitions(ctx, route, definitions)
+		if !isTooLarge(refusal) {
+			return explainRefusal(refusal)
+		}
 	}
 	halves, err := halve(definitions, route == trialRoute)
 	if err != nil {
 		return err
 	}
-	for _, half := range halves {
-		if len(half) >= len(definitions) { // a single object is too large
-			return explainRefusal(refusal)
+	if max(len(halves[0]), len(halves[1])) >= len(definitions) { // they are a single object
+		if refusal == nil {
+			refusal = x.postDefinitions(ctx, route, definitions)
 		}
-		if err := x.sendDefinitions(ctx, route, half); err != nil {
+		return explainRefusal(refusal)
+	}
+	for _, half := range halves {
+		err = x.sendDefinitions(ctx, route, half)
+		if err != nil {
 			return err
 		}
 	}
@@ -53,7 +109,9 @@ func (x *restoration) sendDefinitions(ctx context.Context, route string, definit
 
 // postDefinitions sends definitions in a single request.
 func (x *restoration) postDefinitions(ctx context.Context, route string, definitions []byte) error {
-	return x.Node.Do(ctx, http.MethodPost, nodeclient.Path(route)+"?server_named=true", bytes.NewReader(definitions), nil)
+	return importer.Persist(ctx, func() error {
+		return x.Node.Do(ctx, http.MethodPost, nodeclient.Path(route)+"?server_named=true", bytes.NewReader(definitions), nil)
+	})
 }
 
 // isTooLarge reports whether a node has refused a request for its number of bytes or objects.

@@ -2,8 +2,6 @@ package restore
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -21,7 +19,11 @@ import (
 // findExisting notes which of the archive's sources the target has. It fails if one that has messages would get
 // more, unless a flag says what to do.
 func (x *restoration) findExisting() error {
-	target, err := importer.TakeCensus(x.Ctx, x.Node)
+	var target *importer.Census
+	err := importer.Persist(x.Ctx, func() (err error) {
+		target, err = importer.TakeCensus(x.Ctx, x.Node)
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -46,19 +48,20 @@ func (x *restoration) findExisting() error {
 		case !exists, importer.IsRetiredSource(s):
 			continue
 		}
-		n, has := counts.Messages(), "has"
+		n := counts.Messages()
 		x.existing[s] = n
-		if s.Stream {
-			has = "has had"
-		}
-		if n > 0 && s.Messages > 0 {
-			conflicts = append(conflicts, fmt.Sprintf("%s already %s %s", s, has, terminal.Counted(n, "message")))
+		switch {
+		case n == 0 || s.Messages == 0:
+		case s.Stream: // n is its next offset, which may have jumped
+			conflicts = append(conflicts, fmt.Sprintf("%s already has had messages", s))
+		default:
+			conflicts = append(conflicts, fmt.Sprintf("%s already has %s", s, terminal.Counted(n, "message")))
 		}
 	}
 	for _, key := range x.retiredCopies {
 		conflicts = append(conflicts, fmt.Sprintf("%s still has dead letters that are in the archive", key))
 	}
-	if len(conflicts) == 0 || x.Replace || x.Append {
+	if len(conflicts) == 0 || x.Replace || x.Append || x.isRepeat {
 		return nil
 	}
 	return operation.Fail(operation.ExitData, "%s\nNothing was changed. --replace purges these messages first, and --append keeps them.", firstLines(conflicts))
@@ -73,13 +76,17 @@ func (x *restoration) empty(definitions []byte) error {
 	if !slices.ContainsFunc(sources, func(s archive.Source) bool { return holdings.HolderOf(s).Emptied == holdings.Recreated }) {
 		return x.drop(sources)
 	}
-	before, err := x.readRouting(x.Ctx)
+	endangered, err := x.saveRouting(sources)
+	if err == nil {
+		err = x.drop(sources)
+	}
+	if err == nil {
+		err = x.importDefinitions(x.Ctx, definitions)
+	}
 	if err != nil {
 		return err
 	}
-	err = x.drop(sources)
-	ctx := context.WithoutCancel(x.Ctx) // only this process knows the bindings now
-	return errors.Join(err, x.importDefinitions(ctx, definitions), x.rebind(ctx, before, sources))
+	return x.rebind(endangered)
 }
 
 // drop purges or deletes sources.
@@ -101,7 +108,8 @@ func (x *restoration) drop(sources []archive.Source) error {
 			slots <- struct{}{}
 			requests.Go(func() {
 				defer func() { <-slots }()
-				if err := x.Node.Do(ctx, http.MethodDelete, target, nil, nil); err != nil {
+				err := x.call(ctx, http.MethodDelete, target, nil, nil)
+				if err != nil && !nodeclient.HasStatus(err, http.StatusNotFound) { // an earlier attempt may have deleted it
 					fail(fmt.Errorf("cannot purge %s: %w", s, err))
 				}
 			})
@@ -109,68 +117,4 @@ func (x *restoration) drop(sources []archive.Source) error {
 		requests.Wait()
 	}
 	return context.Cause(ctx)
-}
-
-// routing has the exchanges and bindings of the target, as sections of a definitions file.
-type routing struct {
-	Exchanges []json.RawMessage `json:"exchanges,omitempty"`
-	Bindings  []json.RawMessage `json:"bindings,omitempty"`
-}
-
-func (x *restoration) readRouting(ctx context.Context) (r routing, err error) {
-	err = errors.Join(
-		x.Node.Do(ctx, http.MethodGet, "/api/exchanges?columns=vhost,name,type,durable,auto_delete,internal,arguments", nil, &r.Exchanges),
-		x.Node.Do(ctx, http.MethodGet, "/api/bindings?columns=vhost,source,destination,destination_type,routing_key,arguments", nil, &r.Bindings))
-	return r, err
-}
-
-// rebind brings back what went with the recreated sources and is not in the archive: their newer bindings, and the
-// auto-delete exchanges that had no others.
-func (x *restoration) rebind(ctx context.Context, before routing, sources []archive.Source) error {
-	now, err := x.readRouting(ctx)
-	if err != nil {
-		return err
-	}
-	present, recreated := map[string]bool{}, map[archive.Source]bool{}
-	for _, item := range slices.Concat(now.Exchanges, now.Bindings) {
-		present[string(item)] = true
-	}
-	for _, s := range sources {
-		s.Messages = 0
-		recreated[s] = true
-	}
-	type fields struct {
-		Vhost, Name, Source, Destination string
-		DestinationType                  string `json:"destination_type"`
-		AutoDelete                       bool   `json:"auto_delete"`
-	}
-	var lost routing
-	for _, item := range before.Exchanges {
-		var f fields
-		if !present[string(item)] && json.Unmarshal(item, &f) == nil && f.AutoDelete {
-			lost.Exchanges = append(lost.Exchanges, item)
-			recreated[holdings.Exchange.Named(f.Vhost, f.Name)] = true
-		}
-	}
-	for _, item := range before.Bindings {
-		var f fields
-		if present[string(item)] || json.Unmarshal(item, &f) != nil || f.Source == "" {
-			continue
-		}
-		to := holdings.Stream
-		if f.DestinationType == "exchange" {
-			to = holdings.Exchange
-		}
-		if recreated[to.Named(f.Vhost, f.Destination)] || recreated[holdings.Exchange.Named(f.Vhost, f.Source)] {
-			lost.Bindings = append(lost.Bindings, item)
-		}
-	}
-	if lost.Bindings == nil {
-		return nil
-	}
-	definitions, _ := json.Marshal(lost) // what was decoded can be encoded
-	if err := x.importDefinitions(ctx, definitions); err != nil {
-		return fmt.Errorf("cannot bring back the bindings that are newer than the archive: %w\nThey were %s", err, definitions)
-	}
-	return nil
 }

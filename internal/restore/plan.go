@@ -6,17 +6,24 @@ import (
 	"fmt"
 	"strings"
 
+	"amqpd/cluster/meta"
 	"amqpd/internal/importer"
 	"amqpd/internal/importplan"
 	"amqpd/internal/operation"
 	"amqpd/internal/terminal"
 )
 
-// decodeArchived decodes the definitions of an archive.
-func decodeArchived(archived []byte) (definitions object, err error) {
+// decodeArchived decodes the definitions of an archive, and moves their records to x.records.
+func (x *restoration) decodeArchived(archived []byte) (definitions object, err error) {
 	decoder := json.NewDecoder(bytes.NewReader(archived))
 	decoder.UseNumber()
 	err = decoder.Decode(&definitions)
+	if err == nil {
+		records, _ := json.Marshal(definitions[meta.SectionRecords]) // what was decoded can be encoded
+		delete(definitions, meta.SectionRecords)
+		x.records = nil
+		err = json.Unmarshal(records, &x.records)
+	}
 	if err != nil {
 		return nil, operation.Fail(operation.ExitData, "the archive's definitions are invalid: %v", err)
 	}
@@ -32,12 +39,24 @@ func (x *restoration) planDefinitions(definitions object) error {
 	if err != nil {
 		return err
 	}
-	target, err := importer.ReadTarget(x.Ctx, x.Node)
+	var target *importplan.Target
+	err = importer.Persist(x.Ctx, func() (err error) {
+		target, err = importer.ReadTarget(x.Ctx, x.Node)
+		return err
+	})
 	if err != nil {
 		return err
 	}
+	x.isOwnPast, x.targetVhosts = x.wroteArchive(target), map[string]bool{}
+	for _, v := range importer.SectionItems(target.Definitions, "vhosts") {
+		x.targetVhosts[importer.Text(v["name"])] = true
+	}
+	if x.restoresDefinitions() {
+		x.keepIdentity(definitions, target)
+	}
 	o := importplan.Options{
-		OnlyAdd: x.Append, Purges: x.Replace, Overwrite: x.Replace, ServerNamed: true, Arriving: map[importplan.Name]importplan.Arrival{},
+		OnlyAdd: x.Append, Purges: x.Replace, Overwrite: x.Replace, OwnPast: x.isOwnPast, ServerNamed: true,
+		Arriving: map[importplan.Name]importplan.Arrival{},
 	}
 	if !x.restoresDefinitions() {
 		o.Origin = definitions
@@ -58,7 +77,7 @@ func (x *restoration) planDefinitions(definitions object) error {
 	for i, s := range x.manifest.Sources {
 		name := importplan.Name{Vhost: s.Vhost, Name: s.Name}
 		isQueue := !s.Exchange && !s.InTable()
-		if isQueue {
+		if isQueue && x.loaded[i].Bytes == 0 {
 			earlier := o.Arriving[name]
 			o.Arriving[name] = importplan.Arrival{Messages: earlier.Messages + s.Messages, Bytes: earlier.Bytes + x.bytes[i]}
 		}
@@ -76,6 +95,9 @@ func (x *restoration) planDefinitions(definitions object) error {
 	}
 	for _, purge := range x.purges(x.DryRun) {
 		x.Banner("  purge   %s", purge)
+	}
+	if x.isDone() {
+		return nil
 	}
 	return x.check(target, definitions)
 }
@@ -102,7 +124,10 @@ func (x *restoration) purges(withEmpty bool) (lines []string) {
 		messages, exists := x.existing[s]
 		if !s.Exchange {
 			q := x.queues[queueKey{s.Vhost, s.Name}]
-			messages = q.Messages - q.unpurgeable()
+			messages = q.Messages - q.DeadLetters
+			if !x.restoresDefinitions() { // its consumers stay, and keep what they hold
+				messages -= q.Unacked
+			}
 		}
 		if exists && (messages > 0 || withEmpty) {
 			lines = append(lines, fmt.Sprintf("%s: %s now, %s in the archive", s, terminal.Counted(messages, "message"), terminal.Counted(s.Messages, "message")))
@@ -139,7 +164,11 @@ func (x *restoration) warnOfOmissions() {
 	warn("--queue restores no policies, and the node's policies give these queues other settings than they had in the archive", x.plan.Resettled)
 	var held []string
 	for _, s := range x.manifest.Sources {
-		messages := x.queues[queueKey{s.Vhost, s.Name}].unpurgeable()
+		q := x.queues[queueKey{s.Vhost, s.Name}]
+		messages := q.unpurgeable()
+		if x.restoresDefinitions() { // the consumers had to leave, and their messages went back to the queue
+			messages = q.DeadLetters
+		}
 		if x.empties(s) && !s.Exchange && messages > 0 {
 			held = append(held, fmt.Sprintf("%s: %s", s, terminal.Counted(messages, "message")))
 		}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/internal/holdings"
 	"amqpd/internal/importer"
 	"amqpd/internal/importplan"
 	"amqpd/internal/nodeclient"
@@ -103,30 +102,4 @@ func describeBinding(b map[string]any) string {
 		line += " and arguments " + string(encoded)
 	}
 	return line
-}
-
-// restoreQueues carries out the plan for single queues.
-//
-// The bindings are added after the streams are loaded, because a publisher's message would otherwise take an offset of the
-// archive. They are added before the other queues are loaded, because a message that has expired since the backup is
-// dead-lettered at once, and may need a binding to another of the chosen queues.
-func (x *restoration) restoreQueues() error {
-	queues, _ := json.Marshal(object{"queues": x.plan.Definitions["queues"]}) // what was decoded can be encoded
-	bindings, _ := json.Marshal(object{"bindings": x.plan.Definitions["bindings"]})
-	err := x.importDefinitions(x.Ctx, queues)
-	if err == nil && x.Replace {
-		err = x.empty(queues)
-	}
-	if err == nil {
-		err = x.loadAll(func(pass int) error {
-			if pass != holdings.Queue.Pass {
-				return nil
-			}
-			return x.importDefinitions(x.Ctx, bindings)
-		})
-	}
-	if err != nil {
-		return fmt.Errorf("%w\nThe restore is incomplete. %s\nKeep --queue when you do, or the whole archive is restored", err, x.advice())
-	}
-	return x.checkNoneGone()
 }

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -36,9 +37,15 @@ type archivedRetired struct {
 // and the manifest. It leaves out those without messages.
 func (x *restoration) planRetired(definitions object, target *importplan.Target) {
 	sources := map[importplan.Name]*archive.Source{}
+	begun := map[*archive.Source]string{} // the names under which an earlier run has loaded them
+	isBegun := map[queueKey]bool{}
 	for i, s := range x.manifest.Sources {
 		if importer.IsRetiredSource(s) && s.Messages > 0 {
 			sources[importplan.Name{Vhost: s.Vhost, Name: s.Name}] = &x.manifest.Sources[i]
+		}
+		if importer.IsRetiredSource(s) && x.loaded[i].Bytes > 0 {
+			name := x.loaded[i].object.Name
+			begun[&x.manifest.Sources[i]], isBegun[queueKey{s.Vhost, name}] = name, true
 		}
 	}
 	var archived []archivedRetired
@@ -61,7 +68,7 @@ func (x *restoration) planRetired(definitions object, target *importplan.Target)
 			continue
 		}
 		key, isCopy := queueKey{q.Vhost, q.Name.Name}, origins[originOf(q)]
-		if isCopy {
+		if isCopy && !isBegun[key] {
 			x.retiredCopies = append(x.retiredCopies, key)
 		}
 		taken[key] = !isCopy || !x.Replace
@@ -70,6 +77,7 @@ func (x *restoration) planRetired(definitions object, target *importplan.Target)
 		for taken[queueKey{a.source.Vhost, a.source.Name}] {
 			a.source.Name += nameSuffix
 		}
+		a.source.Name = cmp.Or(begun[a.source], a.source.Name)
 		taken[queueKey{a.source.Vhost, a.source.Name}] = true
 		a.definition["name"] = a.source.Name
 	}
@@ -82,7 +90,7 @@ func (x *restoration) replaceRetired(definitions []byte) error {
 		return nil
 	}
 	for _, key := range x.retiredCopies {
-		err := x.Node.Do(x.Ctx, http.MethodDelete, nodeclient.Path("queues", key.vhost, key.name), nil, nil)
+		err := x.call(x.Ctx, http.MethodDelete, nodeclient.Path("queues", key.vhost, key.name), nil, nil)
 		if err != nil && !nodeclient.HasStatus(err, http.StatusNotFound) { // it may have delivered its last dead letter
 			return fmt.Errorf("cannot delete %s: %w", key, err)
 		}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"amqpd/cluster/meta"
 	"amqpd/internal/archive"
 	"amqpd/internal/holdings"
 	"amqpd/internal/importer"
@@ -50,6 +51,7 @@ func (x *restoration) chooseSources(checked *archive.Reader) (messages int64) {
 			x.chosen[i] = len(x.manifest.Sources)
 			x.manifest.Sources = append(x.manifest.Sources, s)
 			x.bytes = append(x.bytes, checked.Bytes[i])
+			x.largest = max(x.largest, checked.Largest[i])
 			messages += s.Messages - checked.Unreadable[i] - checked.Expired[i]
 		}
 	}
@@ -59,14 +61,23 @@ func (x *restoration) chooseSources(checked *archive.Reader) (messages int64) {
 // chooseDefinitions decodes the archive's definitions. For the restore of one virtual host, it reduces the definitions and
 // the positions of shovels to that virtual host.
 func (x *restoration) chooseDefinitions(archived []byte) (object, error) {
-	all, err := decodeArchived(archived)
-	if err != nil || x.Vhost == "" || !x.restoresDefinitions() {
-		return all, err
+	all, err := x.decodeArchived(archived)
+	if err != nil {
+		return nil, err
+	}
+	x.clusterID = globalValue(all, meta.InternalClusterID)
+	if !x.restoresDefinitions() {
+		return all, nil
 	}
 	var vhosts []string
 	for _, v := range importer.SectionItems(all, "vhosts") {
 		vhosts = append(vhosts, importer.Text(v["name"]))
 	}
+	if x.Vhost == "" {
+		x.vhosts = vhosts
+		return all, nil
+	}
+	x.vhosts = []string{x.Vhost}
 	if !slices.Contains(vhosts, x.Vhost) {
 		return nil, operation.Fail(operation.ExitData, "the archive has no vhost '%s'. It has these:\n%s\nNothing was changed.", x.Vhost, firstLines(vhosts))
 	}
@@ -76,7 +87,7 @@ func (x *restoration) chooseDefinitions(archived []byte) (object, error) {
 	}
 	x.manifest.Vhost = x.Vhost
 	x.manifest.Positions = part.Positions(x.manifest.Positions)
-	return decodeArchived(part.Definitions)
+	return x.decodeArchived(part.Definitions)
 }
 
 // leaveOutUnknownUsers removes the permissions of the users that the target lacks from the definitions of one virtual host.

@@ -16,7 +16,8 @@
 //	000000000041.full    point 41, with all that it needs
 //	000000000042.round   what has changed between the points 41 and 42
 //	status.json          what the running standby knows besides the points; it may be lost
-//	moved.txt            the cluster that a promotion or a switchover has last opened, so that a second one warns
+//	moved.txt            the cluster that a promotion or a switchover has last opened, so that no second site is opened
+//	moved/               the point that this cluster has got, for amqpd standby recover
 //
 // A round that changes nothing writes no file. A file is synced, gets its name, and never changes again, so no answer of
 // the primary and no crash can harm a stored point. A point is read from the nearest full file before it and the rounds in
@@ -33,6 +34,7 @@
 //	clock.go           the time of a point, also when this machine's clock jumps
 //	prune.go, room.go  which files go, and how a full volume recovers
 //	status.go          what a person or a monitor wants to know
+//	move.go            the records of a promotion; missing.go finds the messages that the promotion lacked
 //	promotion.go       what a promotion asks first, with probe.go (whether the primary still serves clients)
 //	report.go          what the standby tells the primary about itself; metrics.go tells Prometheus
 //	control.go         the socket through which other commands reach the running standby

@@ -13,14 +13,9 @@ import (
 	"amqpd/stream"
 )
 
-// promotionJump is added to the end of each stream when a disaster may have cost its last messages, so that no offset names
-// two messages. A stream that loses its end in a failover jumps as far.
-const promotionJump = 1 << 40
-
 // ExportOptions says what the archive of a point has.
 type ExportOptions struct {
-	Only        func(archive.Source) bool // chooses the queues, streams, exchanges and tables; nil means all
-	JumpStreams bool                      // see promotionJump
+	Only func(archive.Source) bool // chooses the queues, streams, exchanges and tables; nil means all
 }
 
 // Export is a point that can be read as an archive.
@@ -31,7 +26,6 @@ type Export struct {
 	// NeededBytes estimates the disk space that one replica of everything takes.
 	NeededBytes int64
 
-	options     ExportOptions
 	manifest    archive.Manifest
 	definitions []byte
 }
@@ -74,7 +68,11 @@ func (d *Directory) Export(p Point, o ExportOptions) (*Export, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Export{Point: s.Point, options: o}
+	return export(s, o)
+}
+
+func export(s *state, o ExportOptions) (e *Export, err error) {
+	e = &Export{Point: s.Point}
 	e.definitions, err = s.definitions.read()
 	if err != nil {
 		return nil, err
@@ -247,9 +245,6 @@ func (e *Export) writeStream(out *batcher, c *copied) error {
 		chunk.Data = stream.Record(chunk.Data).WithoutForgotten(names[archive.Sequence], names[archive.Offset])
 		return out.addItem(chunk)
 	})
-	if e.options.JumpStreams {
-		end += promotionJump
-	}
 	for _, it := range append(tracked, archive.Item{Kind: archive.End, Value: end}) {
 		if err == nil {
 			err = out.addItem(it)

@@ -5,11 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
-	"time"
 
 	"amqpd/disk"
 	"amqpd/internal/archive"
@@ -18,23 +15,8 @@ import (
 
 // This file has what a promotion wants to know before it begins.
 
-const (
-	// movingName is the file that a promotion or a switchover has locked.
-	movingName = ".moving"
-	// movedName is the file that says where the last promotion or switchover has opened a new site.
-	movedName = "moved.txt"
-)
-
-// NoteMove records that a cluster has taken the primary's place. The note only causes a warning, so a failure is ignored.
-func NoteMove(dir, cluster string) {
-	_ = disk.WriteFile(filepath.Join(dir, movedName), fmt.Appendf(nil, "%s at %s\n", cluster, FormatTime(time.Now())), 0o600)
-}
-
-// LastMove returns the cluster and the time of the last call of NoteMove, or "" if there was none.
-func LastMove(dir string) string {
-	text, _ := os.ReadFile(filepath.Join(dir, movedName)) // most directories have none
-	return strings.TrimSpace(string(text))
-}
+// movingName is the file that a promotion, a switchover or a recovery has locked.
+const movingName = ".moving"
 
 // LockForMove keeps a second promotion or switchover from using the directory until the caller calls release. The second would
 // take the first one's half-loaded target for the remains of an interrupted command, and purge it. A directory that has no
@@ -45,7 +27,7 @@ func LockForMove(dir string) (release func(), err error) {
 	}
 	lock, err := disk.SystemFS{}.Lock(filepath.Join(dir, movingName), "")
 	if errors.As(err, new(*disk.LockedError)) {
-		return nil, fmt.Errorf("another amqpd standby promote or switch is using %s, perhaps waiting for an answer in another terminal; nothing was changed", dir)
+		return nil, fmt.Errorf("another amqpd standby promote, switch or recover is using %s, perhaps waiting for an answer in another terminal; nothing was changed", dir)
 	}
 	return func() {
 		if lock != nil {

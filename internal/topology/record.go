@@ -5,14 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
-
-	"amqpd/cluster/meta"
 )
-
-// GlobalRecordPrefix begins the name of the global parameter that says which objects of the whole broker a name owns. Every
-// release hides a parameter with this prefix from lists and exports. The records for the objects of a virtual host are
-// parameters of that virtual host, whose names begin with meta.AppliedPrefix, so they are deleted with it.
-const GlobalRecordPrefix = meta.ImportRecordPrefix + "by_"
 
 const keyBytes = 8
 
@@ -24,7 +17,8 @@ func keyOf(id string) key {
 	return key(sum[:keyBytes])
 }
 
-// Record is a set of objects that a name owns.
+// Record is a set of objects that a name owns. The record for the objects of a virtual host is a parameter of that virtual host
+// (meta.AppliedPrefix), so it is deleted with it. The record for the objects of the whole broker is a global parameter.
 type Record map[key]bool
 
 // Has reports whether an object is in the record.

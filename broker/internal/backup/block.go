@@ -42,15 +42,17 @@ func checkHeader(header []byte) error {
 	return err
 }
 
-// ParseStreamBlock returns the items of a block, after checking them as far as readers rely on it.
-func ParseStreamBlock(block []byte) ([]archive.Item, error) {
+// ParseStreamBlock returns the items of a block, after checking them as far as readers rely on it. It moves the End by
+// jump, and at least to floor.
+func ParseStreamBlock(block []byte, jump, floor uint64) ([]archive.Item, error) {
 	items, _, err := archive.ParseItems(block)
 	next := uint64(0)
 	for i := 0; err == nil && i < len(items); i++ {
 		first, end := next, next
 		switch it := items[i]; {
 		case it.Kind == archive.End:
-			first, end = offsetsOf(it)
+			items[i].Value = max(it.Value, it.Value+jump, floor)
+			first, end = it.Value, items[i].Value
 		case it.Kind == archive.Chunk:
 			if err = checkChunk(it.Data); err == nil {
 				first, end = offsetsOf(it)

@@ -113,7 +113,7 @@ type LinkPause struct {
 
 // EndRestore undoes BeginRestore, after it has paused or resumed the links of some parameters.
 func (r *Runner) EndRestore(apply Apply, pauses []LinkPause) error {
-	if err := r.setPauses(apply, pauses); err != nil || !r.node.View().Restoring() {
+	if err := r.SetPauses(apply, pauses); err != nil || !r.node.View().Restoring() {
 		return err
 	}
 	return apply(meta.RecordRestoring(false))
@@ -133,11 +133,11 @@ func (r *Runner) Resume(apply Apply) error {
 
 // resumeLinksOf starts the paused links of a parameter, unless a restore is unfinished.
 func (r *Runner) resumeLinksOf(apply Apply, p *meta.Parameter) error {
-	return r.setPauses(apply, []LinkPause{{p.Vhost, p.Component, p.Name, false}})
+	return r.SetPauses(apply, []LinkPause{{p.Vhost, p.Component, p.Name, false}})
 }
 
-// setPauses sets and deletes pause marks. It skips parameters that do not exist.
-func (r *Runner) setPauses(apply Apply, pauses []LinkPause) error {
+// SetPauses sets and deletes pause marks. It skips parameters that do not exist.
+func (r *Runner) SetPauses(apply Apply, pauses []LinkPause) error {
 	var commands []meta.Command
 	view := r.node.View()
 	for _, want := range pauses {

@@ -20,6 +20,7 @@ var (
 
 // The kinds that are about the cluster and its nodes.
 var (
+	kindRestoring   = kind("restoring", "cluster", 122, "Unfinished restores", "restoring")
 	kindClosed      = kind("closed", "cluster", 121, "Closed to clients", "closed")
 	kindNoMajority  = kind("no_majority", "cluster", 120, "No majority", "no majority")
 	kindNodeDown    = kind("node_down", "cluster", 119, "Nodes that are down", "down")

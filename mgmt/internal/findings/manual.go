@@ -20,6 +20,7 @@ var manualSections = map[string]string{
 	"channel_leak":    onLeaks,
 	"connection_leak": onLeaks,
 
+	"restoring":    "reference/backup#a-restore-happens-whole-and-once",
 	"closed":       "reference/cluster#a-closed-cluster",
 	"no_majority":  "run/failures#two-of-three-nodes-are-down-and-the-cluster-has-lost-its-majority",
 	"node_down":    onAbsentNodes,

@@ -198,6 +198,8 @@ var phrases = map[string]string{
 	"connection.close": "closed connection %", "connection.close-all": "closed the connections of user %",
 	"node.drain": "drained node %", "node.revive": "resumed node %", "node.forget": "removed node %", "node.register": "registered node %",
 	"cluster.close": "closed the cluster to clients", "cluster.reopen": "reopened the cluster",
+	"cluster.promote":     "made this cluster the working site, with the copy of a standby",
+	"vhost.restore-begin": "began to restore virtual host %", "vhost.restore-end": "ended the restore of virtual host %",
 	"definitions.import": "imported definitions", "definitions.export": "exported the definitions",
 	"backup": "took a backup", "backup.increment": "took an incremental backup", "link.restart": "restarted link %",
 	"finding.mute": "muted a finding", "finding.unmute": "unmuted a finding", "login": "logged in", "logout": "logged out",

@@ -3,6 +3,7 @@ package backup
 import (
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -26,7 +27,12 @@ func TestMixedVersions(t *testing.T) {
 		fill(t, home, "classic", nil, 1, 10)
 		home.Ask(http.MethodDelete, "/api/queues/%2F/quorum/contents", "")
 		home.Retain("/", map[string]string{"door": "shut"})
-		run(t, other, 0, args("restore", "--replace", "--yes", file), "301 messages")
+		// A node of the last release would let clients into a half-restored virtual host, so only that release's command restores.
+		run(t, other, 69, args("restore", "--replace", "--yes", file), "use the amqpd binary of the oldest node", "Nothing was changed")
+		out, code := mixed.Release(t, mixed.Last).Run(t, "restore", "--replace", "--yes", file, "--data-dir", other.Data())
+		if code != 0 || !strings.Contains(out, "301 messages") {
+			t.Fatalf("exit code %d\n%s", code, out)
+		}
 		for _, n := range nodes {
 			if classic, quorum := ready(t, n, "classic"), ready(t, n, "quorum"); classic != count || quorum != count {
 				t.Errorf("the queues have %d and %d messages", classic, quorum)

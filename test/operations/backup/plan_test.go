@@ -53,5 +53,5 @@ func TestRestore_RepeatedKeepsChangesAndBringsMessagesBack(t *testing.T) {
 	limitLength(to, 9)
 	run(t, to, 0, args("restore", file), "keep    policy 'cap'", "queue 'empty' in vhost '/' deleted")
 	must.Equal(t, []int{ready(t, to, "q"), statusOf(to, "/api/queues/%2F/empty")}, []int{8, http.StatusNotFound})
-	run(t, to, 65, args("restore", "--append", file), "would exceed its max-length")
+	run(t, to, 65, args("restore", "--append", "--again", file), "would exceed its max-length")
 }

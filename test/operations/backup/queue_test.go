@@ -59,7 +59,7 @@ func TestQueue_BringsBackOnlyTheNamedQueues(t *testing.T) {
 		run(t, n, 65, restore, "queue 'quorum' in vhost '/' already has 4 messages", "Nothing was changed")
 		run(t, n, 0, append(slices.Clone(restore), "--replace", "--yes"), "Restored 12 messages")
 		must.Equal(t, definitionsOf(t, n), want)
-		run(t, n, 0, args("restore", "--queue", "quorum", "--append", file), "Restored 4 messages")
+		run(t, n, 0, args("restore", "--queue", "quorum", "--append", "--again", file), "Restored 4 messages")
 
 		must.Equal(t, []int{ready(t, n, "quorum"), ready(t, n, "log"), ready(t, n, "other")}, []int{8, 5, 7})
 		expectQueue(t, n, "mirrored", 3)

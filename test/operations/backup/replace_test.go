@@ -155,11 +155,12 @@ func TestReplace_PlanNamesPurgesLoginsAndOmissions(t *testing.T) {
 	run(t, n, 0, args("restore", "--quiet", file), "only with --overwrite or --replace:\nuser 'app'")
 	plan := []string{
 		"add     user 'app'", "update  queue 'unused'",
-		"purge   queue 'empty' in vhost '/': 17 messages now, 0 messages in the archive", "purge   stream 'unused' in vhost '/': 4 messages now",
-		"delete them and restore with --replace:\nexchange 'orders' in vhost '/'\nWarning: unacknowledged", "\nqueue 'empty' in vhost '/': 1 message\n",
+		"purge   queue 'empty' in vhost '/': 18 messages now, 0 messages in the archive", "purge   stream 'unused' in vhost '/': 4 messages now",
+		"delete them and restore with --replace:\nexchange 'orders' in vhost '/'",
 	}
 	run(t, n, 0, args("restore", "--replace", "--dry-run", file), plan...)
 	run(t, n, 0, args("restore", "--replace", "--yes", file), plan...)
+	must.Equal(t, ready(t, n, "empty"), 0) // the client had to leave, so the message that it held is purged too
 	run(t, n, 0, args("ctl", "authenticate_user", "app", "p"))
 }
 

@@ -49,8 +49,8 @@ func TestStreamsMoveBetweenClustersOfOtherSizes(t *testing.T) {
 	nodes := amqpd.StartCluster(t, 3).Nodes
 	run(t, nodes[1], 0, args("restore", file), "Restored 304 messages")
 	expectStream(t, nodes[2], "s", count, count)
-	run(t, nodes[0], 65, args("restore", file), "stream 's' in vhost '/' already has had 300 messages")
-	run(t, nodes[0], 0, args("restore", "--append", file))
+	run(t, nodes[0], 65, args("restore", file), "stream 's' in vhost '/' already has had messages")
+	run(t, nodes[0], 0, args("restore", "--append", "--again", file))
 	run(t, nodes[2], 0, args("backup", file), "608 messages")
 
 	run(t, single, 0, args("restore", "--replace", "--yes", file), "Restored 608 messages")

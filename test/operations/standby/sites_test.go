@@ -170,7 +170,8 @@ func setAdministrator(n *node.Node, password string) {
 	n.Ask(http.MethodPut, "/api/permissions/%2F/admin", `{"configure":".*","write":".*","read":".*"}`)
 }
 
-// Site A burns down under load, and B is promoted. Then a switchover under load leads back to a rebuilt site A.
+// Site A burns down under load, and B is promoted. When A returns, its last messages are recovered. Then a switchover
+// under load leads back to a rebuilt site A.
 func TestSites_DisasterPromotionAndSwitchoverBack(t *testing.T) {
 	t.Parallel()
 	const ballast = 6000 // messages of 1 KB, so that a promotion can be interrupted among them
@@ -188,7 +189,7 @@ func TestSites_DisasterPromotionAndSwitchoverBack(t *testing.T) {
 
 	b.awaitConfirms()
 	last := s.Take()
-	b.awaitConfirms() // these messages are lost
+	b.awaitConfirms() // the promotion lacks these messages
 	for _, n := range siteA {
 		n.Kill()
 	}
@@ -205,9 +206,23 @@ func TestSites_DisasterPromotionAndSwitchoverBack(t *testing.T) {
 		_, code := amqpd.Run(t, "status", "--url", "http://admin:"+password+"@"+siteB[0].HTTP)
 		must.Equal(t, code == 0, works)
 	}
-	s.Kill()
 
 	b.start(siteB, "at-b")
+	for _, n := range siteA {
+		n.Launch()
+	}
+	for _, n := range siteA {
+		n.AwaitReady()
+	}
+	s.Restart(points.URL(siteA...))
+	run(t, 0, "standby", "close", "--wait", "--yes", "--url", points.URL(siteA...))
+	s.Take()
+	says(t, run(t, 0, "standby", "recover", s.Dir, "--yes", "--url", points.URL(siteB[2])), "Recovered")
+	s.Kill()
+	for _, n := range siteA {
+		n.Kill()
+	}
+
 	rebuilt := amqpd.StartCluster(t, 3).Nodes
 	back := points.Start(t, amqpd, points.URL(siteB...))
 	back.Take()
@@ -219,17 +234,16 @@ func TestSites_DisasterPromotionAndSwitchoverBack(t *testing.T) {
 	refusesClients(t, siteB)
 
 	rebuilt[0].Shows("/api/queues/%2F/ballast", fmt.Sprintf(`"messages":%d\b`, ballast))
-	ledger.Audit(t, func() { b.audit(rebuilt, last.Began) })
+	ledger.Audit(t, func() { b.audit(rebuilt) })
 }
 
-// audit reads all queues at the last site. Only what site A has confirmed after lastPoint may be missing.
-func (b *business) audit(site []*node.Node, lastPoint time.Time) {
+// audit reads all queues at the last site. No confirmed message may be missing.
+func (b *business) audit(site []*node.Node) {
 	seenBefore := b.offsets
 	b.offsets = map[int64]string{}
 	for queue := range siteQueues {
 		b.consume(site[1].Channel(), queue)
 	}
-	lost := 0
 	must.Await(b.t, func() (bool, any) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -237,21 +251,16 @@ func (b *business) audit(site []*node.Node, lastPoint time.Time) {
 		for _, body := range b.offsets {
 			inStream[ledger.Parse("log", body)] = true
 		}
-		lost = 0
-		for m, at := range b.confirmed {
-			if inStream[m] || b.ledger.Arrived(m) {
-				continue
-			}
-			if m.Publisher != "at-a" || at.Before(lastPoint) {
+		for m := range b.confirmed {
+			if !inStream[m] && !b.ledger.Arrived(m) {
 				return false, fmt.Sprint(m, " is missing")
 			}
-			lost++
 		}
 		return true, nil
 	})
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.t.Logf("%v; the disaster has lost %d messages", b.ledger, lost)
+	b.t.Log(b.ledger)
 	var offsets []int64
 	for offset, body := range b.offsets {
 		offsets = append(offsets, offset)
@@ -261,12 +270,11 @@ func (b *business) audit(site []*node.Node, lastPoint time.Time) {
 	}
 	slices.Sort(offsets)
 	fromA, _ := slices.BinarySearch(offsets, 1<<40)
-	for _, offset := range offsets { // the promotion makes the offsets jump, and the switchover does not
-		m := ledger.Parse("log", b.offsets[offset])
-		if m.Publisher == "at-a" {
-			must.Equal(b.t, offset, int64(m.Number))
+	for i, offset := range offsets { // the promotion makes the offsets jump, and the switchover does not
+		if i < fromA {
+			must.Equal(b.t, ledger.Parse("log", b.offsets[offset]), ledger.Message{Queue: "log", Publisher: "at-a", Number: int(offset)})
 		} else {
-			must.Equal(b.t, offset, int64(fromA+1<<40+m.Number))
+			must.Equal(b.t, offset, offsets[fromA]+int64(i-fromA))
 		}
 	}
 }
@@ -291,15 +299,22 @@ func TestSwitch_IsNotRepeatedUnawares(t *testing.T) {
 	release, err := standby.LockForMove(s.Dir) // as a command does while its question is open
 	must.OK(t, err)
 	for _, command := range []string{"switch", "promote"} {
-		says(t, run(t, 1, "standby", command, s.Dir, "--yes", "--url", points.URL(first)), "another amqpd standby promote or switch is using")
+		says(t, run(t, 1, "standby", command, s.Dir, "--yes", "--url", points.URL(first)), "another amqpd standby promote, switch or recover is using")
 	}
 	release()
-	if out := run(t, 0, "standby", "switch", s.Dir, "--yes", "--url", points.URL(first)); strings.Contains(out, "loaded before") {
-		t.Errorf("the first switchover warns of an earlier one:\n%s", out)
-	}
+	run(t, 0, "standby", "switch", s.Dir, "--yes", "--url", points.URL(first))
+	purge(first, "q")
+	client := first.Channel()
 	for _, command := range []string{"switch", "promote"} {
-		says(t, run(t, 0, "standby", command, s.Dir, "--dry-run", "--url", points.URL(second)), "loaded before", "opens a second site")
+		says(t, run(t, 0, "standby", command, s.Dir, "--yes", "--url", points.URL(first)), "already", "nothing was changed")
+		says(t, run(t, 1, "standby", command, s.Dir, "--yes", "--url", points.URL(second)), "would now open a second site")
 	}
+	must.OK(t, client.Qos(1, 0, false))
+	first.Shows("/api/queues/%2F/q", `"messages":0\b`)
+
+	run(t, 0, "standby", "reopen", "--yes", "--url", points.URL(n)) // the operator goes back to the old site
+	says(t, run(t, 1, "standby", "switch", s.Dir, "--yes", "--url", points.URL(first)), "both sites admit clients")
+	says(t, run(t, 0, "standby", "switch", s.Dir, "--yes", "--url", points.URL(second)), "Switched over with 10 messages")
 }
 
 // A standby that was last started with a wrong URL still knows where its primary is.

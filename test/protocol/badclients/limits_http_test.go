@@ -135,6 +135,7 @@ var requests = map[string]string{
 	"PUT /api/closed":                                             `{"reason":$deep}`, // never valid, because closing would end the client that watches the node
 	"POST /api/restore/begin":                                     emptyBody,
 	"POST /api/restore/positions":                                 `{"$name":1}`,
+	"POST /api/restore/records":                                   `{"records":[{"vhost":"$name","owner":"$name","owned":$deep}]}`,
 	"POST /api/restore/end":                                       emptyBody,
 	"POST /api/restore/resume-links":                              emptyBody,
 	"POST /api/transfers/{id}/pause":                              emptyBody,

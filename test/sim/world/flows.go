@@ -165,6 +165,12 @@ var flows = []flow{
 		onward: true, fifo: true, varies: anyType | anyUse,
 	},
 	{
+		name: "held", start: held, delay: jobDelay, arguments: object{
+			"x-message-ttl": jobDelay.Milliseconds(), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "held.out",
+		},
+		onward: true, fifo: true, varies: anyType | anyUse,
+	},
+	{
 		name: "capped", arguments: object{"x-max-length": shortLength}, start: capped, rules: flagged,
 		varies: anyReplicated | anyRoute | anyTime,
 	},
