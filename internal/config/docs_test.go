@@ -22,19 +22,46 @@ const (
 	tableEnds   = "<!-- %s end -->\n"
 )
 
-// repeatedTLSKey matches the TLS keys that several listeners have under a prefix, and that mean the same
-// as without it. The first group is the prefix. The keys for the certificate and the CA differ by listener.
-var repeatedTLSKey = regexp.MustCompile(`^(http|metrics|definitions|web-\w+)-tls-(key|key-password|issuers|depth|versions|ciphers|crl-check|crl)$`)
+// repeatedKeys are keys that exist under several prefixes with the same meaning. The page gives one row to all
+// such keys of a prefix, which is the pattern's first group. The first pattern that matches a key applies.
+var repeatedKeys = []struct {
+	pattern *regexp.Regexp
+	doc     string
+}{
+	{
+		regexp.MustCompile(`^(web-mqtt|web-stomp)-(proxy-protocol|path|max-connections|origins|hsts|tls-(cert|ca|` + plainTLSKeys + `))$`),
+		"like the [keys that begin with web-amqp-](#amqp-10), for %s-listen and %[1]s-tls-listen",
+	},
+	{
+		regexp.MustCompile(`^(http|metrics|definitions|web-amqp)-tls-(` + plainTLSKeys + `)$`),
+		"like the [keys without the prefix](#tls), for %s-tls-cert and %[1]s-tls-ca; a change applies as for those two",
+	},
+}
+
+// plainTLSKeys are the TLS keys that mean the same for every listener, unlike those for the certificate and the CA.
+const plainTLSKeys = "key|key-password|issuers|depth|versions|ciphers|crl-check|crl"
+
+// sharedDoc returns the description of the row that a key shares with others, or "" if the key has a row of its own.
+func sharedDoc(key string) string {
+	for _, r := range repeatedKeys {
+		if m := r.pattern.FindStringSubmatch(key); m != nil {
+			return fmt.Sprintf(r.doc, m[1])
+		}
+	}
+	return ""
+}
 
 // settingsTable returns a table of settings for each group of --help.
 func settingsTable() string {
 	rows := make([]string, len(Groups))
+	written := map[string]bool{}
 	for _, s := range settings {
 		i, _ := GroupOf(s.key)
-		if m := repeatedTLSKey.FindStringSubmatch(s.key); m != nil {
-			if m[2] == "key" {
-				rows[i] += repeatedTLSRow(m[1])
+		if doc := sharedDoc(s.key); doc != "" {
+			if !written[doc] {
+				rows[i] += sharedRow(doc)
 			}
+			written[doc] = true
 			continue
 		}
 		kind, def := strings.ReplaceAll(s.kind, "|", ", "), "`"+s.def+"`"
@@ -54,22 +81,18 @@ func settingsTable() string {
 	return b.String()
 }
 
-// repeatedTLSRow returns one row for all the repeated TLS keys with a prefix.
-func repeatedTLSRow(prefix string) string {
+// sharedRow returns the row of all keys that share a description.
+func sharedRow(doc string) string {
 	var keys, rabbitKeys []string
-	var mark string
 	for _, s := range settings {
-		m := repeatedTLSKey.FindStringSubmatch(s.key)
-		if m == nil || m[1] != prefix {
-			continue
+		if sharedDoc(s.key) == doc {
+			keys = append(keys, s.key)
+			rabbitKeys = append(rabbitKeys, strings.Fields(s.rabbit.keys)...)
 		}
-		keys = append(keys, s.key)
-		rabbitKeys = append(rabbitKeys, strings.Fields(s.rabbit.keys)...)
-		mark = changeMark(s.changes)
 	}
 	slices.Sort(rabbitKeys)
-	return fmt.Sprintf("| `%s` | | | like the [keys without the prefix](#tls), for %s-tls-cert and %[2]s-tls-ca%s | %s |\n",
-		strings.Join(keys, "`, `"), prefix, mark, rabbitKeysCell(strings.Join(slices.Compact(rabbitKeys), " ")))
+	rabbitKeys = slices.Compact(rabbitKeys)
+	return fmt.Sprintf("| `%s` | | | %s | %s |\n", strings.Join(keys, "`, `"), doc, rabbitKeysCell(strings.Join(rabbitKeys, " ")))
 }
 
 // changeMark says when a change of a setting applies. Most settings need a restart, and get no mark.
