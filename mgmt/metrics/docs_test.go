@@ -67,6 +67,7 @@ func docs() string {
 }
 
 // docsTable renders one table. It has the column "family" only if one of its metrics has a family.
+// The errors of the stream protocol follow as a list, because their descriptions only repeat their names.
 func docsTable(rows []metric) string {
 	var b strings.Builder
 	families := slices.ContainsFunc(rows, func(m metric) bool { return m.family != "" })
@@ -75,11 +76,16 @@ func docsTable(rows []metric) string {
 	} else {
 		b.WriteString("| metric | kind | description |\n| --- | --- | --- |\n")
 	}
+	var streamErrors []string
 	for i := range rows {
 		m := &rows[i]
 		name, family := m.fullName(aggregated), m.family
 		if m.space == cluster {
 			name = m.fullName(detailed)
+		}
+		if strings.HasPrefix(name, "rabbitmq_global_stream_error_") {
+			streamErrors = append(streamErrors, name)
+			continue
 		}
 		if family == always {
 			family = "all"
@@ -93,6 +99,9 @@ func docsTable(rows []metric) string {
 			cells = append(cells, family)
 		}
 		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(cells, " | "), m.help)
+	}
+	if len(streamErrors) > 0 {
+		fmt.Fprintf(&b, "\nEach error that is sent to clients of the stream protocol has a counter: `%s`.\n", strings.Join(streamErrors, "`, `"))
 	}
 	return b.String()
 }
