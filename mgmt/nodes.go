@@ -74,6 +74,7 @@ var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*
 	{"partitions", func(n *node) value { return strs(n.Unheard) }},
 	{"os_pid", func(n *node) value { return str(strconv.Itoa(n.OSPid)) }},
 	{"uptime", func(n *node) value { return integer(n.Uptime.Milliseconds()) }},
+	{"started", func(n *node) value { return unixMillis(n.Started) }},
 	{"run_queue", func(*node) value { return integer(0) }},
 	{"processors", func(n *node) value { return integer(n.Processors) }},
 	{"clock_skew", func(n *node) value {

@@ -247,8 +247,8 @@ func (l *lockedText) Write(b []byte) (int, error) {
 
 // searchRequests are those with which a command finds a node, or compares two clusters. They may go to either broker.
 var searchRequests = []string{
-	nodeclient.IdentityPath, "/api/overview?columns=node,rabbitmq_version,waits_for", "/api/nodes?columns=name",
-	"/api/nodes?columns=name,running,rabbitmq_version", "/api/cluster-name", "/api/global-parameters/internal_cluster_id",
+	nodeclient.IdentityPath, "/api/overview?columns=node,rabbitmq_version,waits_for", "/api/cluster-name",
+	"/api/nodes?columns=name,running,rabbitmq_version", "/api/nodes/near@localhost?columns=started", "/api/nodes/far@localhost?columns=started",
 }
 
 // machine has the two brokers. Commands reach each through a gate, which notes the requests. Unless the gate is open, it

@@ -71,3 +71,22 @@ func TestContexts(t *testing.T) {
 	person.fails("chmod 600", "queue", "list", "--context", "staging")
 	staging.ok("queue", "list")
 }
+
+// A restore copies the name and the ID of a cluster, and these two nodes have the same name anyway.
+func TestContexts_ARestoredTwinIsAnotherCluster(t *testing.T) {
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	prod, twin := startNode(t), startNode(t)
+	t.Chdir(t.TempDir())
+	if err := os.Symlink(prod.dir, "amqpd-data"); err != nil {
+		t.Fatal(err)
+	}
+	prod.ok("backup", "file")
+	twin.ok("restore", "file", "--overwrite")
+	person := &testNode{t: t}
+	person.ok("context", "add", "prod", "--url", "http://guest:guest@"+prod.Addr("http"))
+	person.ok("context", "add", "twin", "--url", "http://guest:guest@"+twin.Addr("http"))
+	person.ok("context", "use", "twin")
+	person.fails("choose with --context twin", "restore", "file", "--replace", "--yes")
+	person.ok("context", "use", "prod")
+	person.ok("restore", "file", "--replace", "--yes")
+}

@@ -176,7 +176,8 @@ func (c *operationCall) confirmPurges(purges []string) error {
 		question: "Purge the queues, and restore the archive?",
 		losses:   []string{"--replace purges the archive's queues, with all messages that arrive until the restore begins."},
 	}
-	if c.work.Quiet || !terminal.Is(c.work.Text()) { // the person has not seen these lines in the plan
+	missesPlan := c.work.Quiet || (terminal.Is(c.errOut) && !terminal.Is(c.work.Text())) // the plan has these lines too
+	if missesPlan {
 		for _, purge := range purges {
 			p.effects = append(p.effects, "  purge   "+purge)
 		}

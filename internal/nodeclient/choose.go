@@ -36,7 +36,7 @@ func AddFlags(flags *pflag.FlagSet) {
 	flags.String("data-dir", "", "the data `directory` of a node on this machine (or "+dataDirVariable+")")
 	flags.String("url", "", "the `URL` of a node, as in http://user:password@host:15672 (or "+urlVariable+")")
 	flags.String("context", "", "the saved context to use, by `name` (or "+contextVariable+")")
-	flags.String("erlang-cookie", "", "the cluster's `secret`, for a --node on another machine")
+	flags.String("erlang-cookie", "", "the cluster's secret `text`, for a --node on another machine")
 }
 
 // Kind says how a command treats what is not on its command line.
@@ -246,6 +246,9 @@ func (t Target) checkAgreement(ctx context.Context, urlName, dirName, nodeName s
 	default:
 		err = here.checkSameCluster(ctx, t.URL)
 	}
+	if errors.Is(err, errOnlyNamesAgree) { // that is enough here, because the command goes to a URL that the person has named
+		return nil
+	}
 	if err != nil { // the text leaves the URL out, because a password cannot be hidden in a malformed one
 		return fmt.Errorf("give only one of %s and %s, unless they lead to one cluster: %w", urlName, dirName, WithoutURL(err))
 	}
@@ -280,47 +283,34 @@ func (n *Client) checkOwnListener(ctx context.Context, amqpURL string) error {
 	return fmt.Errorf("%s is not an address of %s", u.Host, n.Node)
 }
 
-// checkSameCluster fails unless the node on this client's socket is known to be in the cluster of a URL. Node names alone
-// prove little, since two containers often have the same name. So the cluster's name and ID must be equal too, as far as
-// the URL's user may read them.
+// errOnlyNamesAgree means that two nodes seem to be in one cluster, but one of them does not tell enough to prove that.
+var errOnlyNamesAgree = errors.New("only the names of the nodes agree")
+
+// checkSameCluster fails unless the node on this client's socket is in the cluster of a URL. Names prove nothing, since two
+// containers often have the same node name, and a restore copies the name and the ID of a cluster. So both sides must
+// also agree on the millisecond in which the URL's node has started.
 func (n *Client) checkSameCluster(ctx context.Context, apiURL string) error {
 	other, err := Remote(ctx, apiURL)
 	if err != nil {
 		return err
 	}
 	defer other.Close()
-	differs := fmt.Errorf("%s at %s and %s in %s are in different clusters", other.Node, other.Base.Host, n.Node, n.Dir)
-	if !n.Running { // a stopped broker tells only its node's name, and cannot be the one that has answered at the URL
-		if other.Node == n.Node || !other.hasMember(ctx, n.Node) {
-			return differs
-		}
+	ours, isMember := n.startOf(ctx, other.Node)
+	theirs, _ := other.startOf(ctx, other.Node)
+	switch {
+	case isMember && (ours == 0 || theirs == 0): // the URL's user lacks the tag monitoring, or a node runs 0.9.0
+		return errOnlyNamesAgree
+	case isMember && ours == theirs:
 		return nil
 	}
-	if other.Node != n.Node && !n.hasMember(ctx, other.Node) {
-		return differs
-	}
-	for _, route := range []string{"/api/cluster-name", "/api/global-parameters/internal_cluster_id"} {
-		var ours, theirs struct{ Name, Value string }
-		err := other.Do(ctx, http.MethodGet, route, nil, &theirs)
-		if HasStatus(err, http.StatusUnauthorized) {
-			continue
-		}
-		if err := cmp.Or(err, n.Do(ctx, http.MethodGet, route, nil, &ours)); err != nil {
-			return err
-		}
-		if ours != theirs {
-			return differs
-		}
-	}
-	return nil
+	return fmt.Errorf("%s at %s is not in the running cluster of %s in %s", other.Node, other.Base.Host, n.Node, n.Dir)
 }
 
-// hasMember reports whether the node lists a member of that name.
-func (n *Client) hasMember(ctx context.Context, name string) bool {
-	type member struct{ Name string }
-	var members []member
-	err := n.Do(ctx, http.MethodGet, "/api/nodes?columns=name", nil, &members)
-	return err == nil && slices.Contains(members, member{name})
+// startOf returns when a member of the node's cluster has started, in Unix milliseconds, or 0 if the node does not tell.
+func (n *Client) startOf(ctx context.Context, name string) (started int64, isMember bool) {
+	var member struct{ Started int64 }
+	err := n.Do(ctx, http.MethodGet, Path("nodes", name)+"?columns=started", nil, &member)
+	return member.Started, err == nil
 }
 
 // localNode is the node that a command finds if nothing names a target.
