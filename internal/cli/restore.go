@@ -39,8 +39,8 @@ choose:
 The virtual hosts that are restored refuse clients until they have all messages. --append and --queue
 leave the clients of existing virtual hosts alone. If the command is interrupted, repeat it.
 
---replace shows what it will purge, and asks. Without a terminal, as in a timer or when standard
-input brings the archive, it needs --yes.
+--replace shows what it will purge, and asks if a message could be lost. Without a terminal, as in a
+timer or when standard input brings the archive, that question needs --yes.
 
 --vhost brings back only that virtual host. Other virtual hosts, users and global parameters stay as
 they are, also with --replace.

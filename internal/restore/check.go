@@ -268,18 +268,20 @@ func (x *restoration) undecidedObstacles(target *importplan.Target, archived obj
 
 // eachBlock calls use for the blocks of the archive, until use fails.
 func (x *restoration) eachBlock(use func(archive.Source, []byte) error) error {
-	return x.read(func(from io.Reader) error {
-		r, err := archive.NewReader(from)
-		for err == nil {
-			var block archive.Block
-			block, err = r.Next()
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if err == nil {
-				err = cmp.Or(x.Ctx.Err(), use(r.Manifest.Sources[block.Source], block.Data))
-			}
+	return x.read(func(from io.Reader) error { return x.readBlocks(from, use) })
+}
+
+func (x *restoration) readBlocks(from io.Reader, use func(archive.Source, []byte) error) error {
+	r, err := archive.NewReader(from)
+	for err == nil {
+		var block archive.Block
+		block, err = r.Next()
+		if errors.Is(err, io.EOF) {
+			return nil
 		}
-		return err
-	})
+		if err == nil {
+			err = cmp.Or(x.Ctx.Err(), use(r.Manifest.Sources[block.Source], block.Data))
+		}
+	}
+	return err
 }

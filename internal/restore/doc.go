@@ -12,7 +12,8 @@
 //	restore.go      the options, and the reading of the archive
 //	scope.go        the part of the archive that --vhost or --queue chooses
 //	progress.go     what the target has recorded of this and other restores
-//	plan.go         what will change, and the question before a purge
+//	plan.go         what will change
+//	consent.go      the question before a purge
 //	check.go        what would stop the restore halfway
 //	steps.go        the changes, from the hold to its end
 //	definitions.go  the import of definitions, in requests of a limited size

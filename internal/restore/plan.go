@@ -139,15 +139,6 @@ func (x *restoration) purges(withEmpty bool) (lines []string) {
 	return lines
 }
 
-// askBeforePurges has the operator agree to --replace. The question also comes if the queues are empty now, because
-// clients may publish to them at any moment.
-func (x *restoration) askBeforePurges() error {
-	if x.Agree == nil || len(x.purges(true)) == 0 {
-		return nil
-	}
-	return x.Agree(x.purges(false))
-}
-
 // warnOfOmissions says where the target will differ from the archive, and how to change that. Unlike the plan, the
 // warnings also appear with --quiet.
 func (x *restoration) warnOfOmissions() {

@@ -43,7 +43,7 @@ type Options struct {
 	Again   bool // with Append, also add the messages that an earlier run has added
 	Links   bool // also start the links to other brokers
 
-	// Agree is called before Replace purges anything, with a line for each purge. If it returns an error, nothing changes.
+	// Agree is called before Replace purges a message that the archive lacks, with a line for each purge. If it returns an error, nothing changes.
 	// It may be nil.
 	Agree func(purges []string) error
 	// BeforeChanges is called when all checks have passed. BeforeOpening is called when the target has all messages, and still
@@ -99,9 +99,10 @@ type restoration struct {
 	targetVhosts map[string]bool
 	isOwnPast    bool // the target has written the archive
 
-	plan    *importplan.Plan
-	bar     *terminal.Progress
-	blocked sync.Once // reports an alarm
+	plan      *importplan.Plan
+	isUnasked bool // --replace goes on without a question, because it loses no message
+	bar       *terminal.Progress
+	blocked   sync.Once // reports an alarm
 
 	retiredCopies []queueKey // the archive's retired queues that the target has too, by their names there
 	unbound       []string   // the bindings that --queue leaves out, because their exchanges are gone

@@ -46,6 +46,9 @@ func (x *restoration) carryOut() error {
 	if err == nil {
 		err = x.findExisting() // clients and links may have brought messages until now
 	}
+	if err == nil {
+		err = x.checkUnasked()
+	}
 	if err != nil {
 		return errors.Join(err, x.undoBegin())
 	}

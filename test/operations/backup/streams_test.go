@@ -21,10 +21,15 @@ func expectStream(t *testing.T, n *node.Node, stream string, count, cycle int) {
 	must.OK(t, ch.Qos(count, 0, false))
 	deliveries, err := ch.Consume(stream, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
 	must.OK(t, err)
+	jump := int64(0) // each cycle has come with a restore, after which the offsets jump
 	for i := range count {
 		select {
 		case d := <-deliveries:
-			if d.Headers["x-stream-offset"] != int64(i) || d.MessageId != strconv.Itoa(i%cycle) {
+			offset, _ := d.Headers["x-stream-offset"].(int64)
+			if i > 0 && i%cycle == 0 {
+				jump = max(jump, offset-int64(i))
+			}
+			if offset != int64(i)+jump || d.MessageId != strconv.Itoa(i%cycle) {
 				t.Fatalf("%s: message %d is %s at offset %v", stream, i, d.MessageId, d.Headers["x-stream-offset"])
 			}
 		case <-time.After(must.Timeout):

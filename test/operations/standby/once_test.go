@@ -65,6 +65,19 @@ func TestRestore_CanBeRepeatedOnPurpose(t *testing.T) {
 	holds(t, n, "q", labels("m", 5))
 }
 
+func TestReplace_AsksOnlyIfAMessageWouldBeLost(t *testing.T) {
+	t.Parallel()
+	n := amqpd.Start(t)
+	fill(t, n, "q", nil, "m", 5, 10)
+	file := backUp(t, n)
+	on(t, n, "consume", "q", "--count", "2")
+	says(t, on(t, n, "restore", file, "--replace"), "Restored 5 messages")
+	on(t, n, "consume", "q", "--count", "2")
+	fill(t, n, "q", nil, "newer", 1, 10) // the queue still has fewer messages than the archive
+	says(t, run(t, 1, "restore", file, "--replace", "--data-dir", n.Data()), "add --yes")
+	holds(t, n, "q", labels("m", 5)[2:], labels("newer", 1))
+}
+
 func TestRestore_NeverUsesAnOffsetTwice(t *testing.T) {
 	t.Parallel()
 	n := amqpd.Start(t)
