@@ -82,6 +82,7 @@ type connLife struct {
 	renew      bool        // the reader is to continue on a new goroutine
 	ending     atomic.Bool // set by retire
 	shutOut    atomic.Bool // closing the cluster has ended the connection
+	idleInHold atomic.Bool // it has made no request since a restore began to hold its virtual host
 	inputEnded atomic.Bool // a read has failed
 	until      time.Time   // when a closing connection hangs up; zero before that
 	closeOnce  sync.Once

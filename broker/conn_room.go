@@ -115,11 +115,14 @@ func (c *conn) dropPublish() {
 	}
 }
 
-// afterDrop returns the error for a request that follows dropPublish, and otherwise nil. What the codec does at its end,
-// such as publishing a will, is no request.
+// afterDrop returns the error for a request that follows dropPublish or comes during a restore, and otherwise nil. What the codec
+// does at its end, such as publishing a will, is no request.
 func (c *conn) afterDrop() error {
 	if c.life.dropped && !c.life.codecEnding {
 		return errDropped()
+	}
+	if c.life.idleInHold.Load() {
+		return c.afterIdleHold()
 	}
 	return nil
 }

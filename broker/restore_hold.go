@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/internal/peer"
@@ -16,7 +17,8 @@ import (
 
 // A restore holds what it loads (meta.Hold), so that no client sees or disturbs a half-loaded queue. The holds are records in the
 // definitions, so they outlast an interrupted command and a restart. The clients of a held virtual host leave as they do when
-// the whole cluster is closed (closed.go).
+// the whole cluster is closed (closed.go). Only an idle AMQP 0-9-1 connection may stay, until it asks for something, so a short
+// restore does not disturb a client that publishes now and then.
 
 // serviceHeld asks a node how many clients of held virtual hosts it has yet to end.
 const serviceHeld = "held"
@@ -233,20 +235,60 @@ func (h *holds) connections() map[string][]*conn {
 		if s := c.session.Load(); s != nil && c.origin.relayed {
 			v = s.in
 		}
-		if v != nil && h.has(v.name, "") {
+		if v != nil && h.has(v.name, "") && !c.life.idleInHold.Load() {
 			held[v.name] = append(held[v.name], c)
 		}
 	}
 	return held
 }
 
+// sendAway ends the connections that are not idle. Only a connection's reader can tell, so one whose reader does not answer
+// within closeGrace is ended too.
 func (h *holds) sendAway(held map[string][]*conn) {
 	for vhost, conns := range held {
-		ended := h.b.entrance.sendAway(conns, heldError{vhost}.forConnection())
-		if ended > 0 {
-			h.b.log.Warn("a virtual host is closed to clients while it is restored", slog.String("vhost", vhost), slog.Int("connections", ended))
+		end := func(c *conn) {
+			if !c.life.idleInHold.Load() && h.has(vhost, "") {
+				h.b.entrance.sendAway([]*conn{c}, heldError{vhost}.forConnection())
+			}
+		}
+		for _, c := range conns {
+			if c.origin.relayed || c.life.shutOut.Load() {
+				continue
+			}
+			c.post(func() {
+				c.life.idleInHold.Store(c.isIdle())
+				end(c)
+			})
+			time.AfterFunc(closeGrace, func() { end(c) })
 		}
 	}
+}
+
+// isIdle reports whether nothing happens on a connection until its client sends a request. Only the reader may call it.
+func (c *conn) isIdle() bool {
+	isBusy := c.tasks.Busy() || len(c.remote.relays) > 0 || len(c.lists.awaiting) > 0 || (c.batch != nil && len(c.batch.msgs) > 0)
+	if isBusy || c.state == closing || c.session.Load() == nil || c.protocol != "amqp" {
+		return false
+	}
+	c.out.Mu.Lock()
+	defer c.out.Mu.Unlock()
+	for _, ch := range c.channels {
+		if len(ch.consumers)+len(ch.streams)+len(ch.remote) > 0 || ch.reply != nil || ch.unacked.live > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// afterIdleHold returns the error for a request of a connection that was idle when a hold began, or nil if the hold has ended.
+func (c *conn) afterIdleHold() error {
+	if !c.b.holds.has(c.vhost.name, "") {
+		c.life.idleInHold.Store(false)
+		return nil
+	}
+	why := heldError{c.vhost.name}.forConnection()
+	c.b.entrance.sendAway([]*conn{c}, why)
+	return why
 }
 
 // unfinished serves serviceHeld.

@@ -33,11 +33,11 @@ choose:
 
   --replace  purge the archive's queues first, with their deduplication keys, and bring back all of
              its definitions, with deleted users and old passwords
-  --append   add the messages behind those that are there, once. A repeated command adds them only to
-             queues that have been purged or deleted since, unless --again is given
+  --append   add the messages behind those that are there, once. A repeated command adds them only
+             to queues that have been purged or deleted since, unless --again is given
 
-The virtual hosts that are restored refuse clients until they have all messages. --append and --queue
-leave the clients of existing virtual hosts alone. If the command is interrupted, repeat it.
+The virtual hosts that are restored refuse clients until they have all messages. --append and
+--queue leave the clients of existing virtual hosts alone. If the command is interrupted, repeat it.
 
 --replace shows what it will purge, and asks if a message could be lost. Without a terminal, as in a
 timer or when standard input brings the archive, that question needs --yes.

@@ -229,7 +229,8 @@ func standbyReopenCommand() *cobra.Command {
 		Short: "Let clients into a closed cluster again",
 		Long: `Admit clients again, and start the shovels and federation links that closing has paused. Never open
 a site whose messages another site is serving. The command also gives up a restore that was
-interrupted, and lets clients into what that restore was holding. --url may list several nodes, with commas.`,
+interrupted, and lets clients into what that restore was holding.
+--url may list several nodes, with commas.`,
 		Example: `  amqpd standby reopen
   amqpd standby reopen --url http://admin:secret@a1:15672,http://a2:15672`,
 	}), func(c *call, _ []string) error { return c.reopen(k) })

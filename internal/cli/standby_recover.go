@@ -30,7 +30,7 @@ func standbyRecoverCommand() *cobra.Command {
 	var r standbyRecovery
 	cmd := &cobra.Command{
 		Use:   "recover DIR",
-		Short: "When the lost site has returned, bring the new site the messages that the promotion lacked",
+		Short: "When the lost site has returned, fetch the messages that the promotion lacked",
 		Long: `A promotion lacks what the old site confirmed after the promoted point. When the old site returns,
 close it with "amqpd standby close", and keep the standby running. This command then takes a last
 point of the old site, and appends each message that the promoted point lacked to the new site,

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -174,6 +175,16 @@ func TestRestore_OfOneVhostHoldsOnlyThatOne(t *testing.T) {
 	n.Ask(http.MethodPut, "/api/permissions/shop/guest", `{"configure":".*","write":".*","read":".*"}`)
 	tenant := nodes[1].DialTenant("shop")
 	ended := tenant.NotifyClose(make(chan *amqp.Error, 1))
+	consumer, err := tenant.Channel()
+	must.OK(t, err)
+	_, err = consumer.QueueDeclare("q", true, false, false, false, nil)
+	must.OK(t, err)
+	_, err = consumer.Consume("q", "", false, false, false, false, nil)
+	must.OK(t, err)
+	waking, err := n.DialTenant("shop").Channel()
+	must.OK(t, err)
+	idle, err := n.DialTenant("shop").Channel()
+	must.OK(t, err)
 	bystander := nodes[1].Channel()
 	n.Ask(http.MethodPost, "/api/restore/begin", `{"holds":[{"vhost":"shop","restore":"interrupted"}]}`)
 	select {
@@ -183,9 +194,11 @@ func TestRestore_OfOneVhostHoldsOnlyThatOne(t *testing.T) {
 		t.Fatal("the client of the held virtual host stays connected")
 	}
 	must.OK(t, bystander.Qos(1, 0, false))
+	_, _, err = waking.Get("q", true)
+	says(t, fmt.Sprint(err), "is being restored")
 	nodes[1].Kill()
 	nodes[1].Restart()
-	_, err := amqp.Dial("amqp://guest:guest@" + nodes[1].Addr + "/shop")
+	_, err = amqp.Dial("amqp://guest:guest@" + nodes[1].Addr + "/shop")
 	must.Equal(t, err != nil, true)
 	n.Shows("/api/health/findings", "A restore has not finished in vhost 'shop'")
 	status, _ := n.Request(http.MethodPut, "/api/global-parameters/internal_imported_restore_hold_0", `{"value":{}}`)
@@ -194,6 +207,7 @@ func TestRestore_OfOneVhostHoldsOnlyThatOne(t *testing.T) {
 	says(t, run(t, 1, "standby", "reopen", "--data-dir", n.Data()), "A restore holds vhost 'shop'", "--yes")
 	on(t, nodes[1], "standby", "reopen", "--yes")
 	must.OK(t, nodes[1].DialTenant("shop").Close())
+	must.OK(t, idle.Qos(1, 0, false))
 	n.Shows("/api/restore", `"links_paused":false`)
 }
 
