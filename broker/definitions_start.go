@@ -376,6 +376,10 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger,
 	if err != nil {
 		return nil, fmt.Errorf("read definitions: %w", err)
 	}
+	text, err = textfile.JSON(text)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", meta.ErrNotJSON, err)
+	}
 	passwords := 1
 	note := func(message, object, why string) {
 		log.Warn(message, slog.String("object", object), slog.String("why", why))
@@ -397,16 +401,7 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger,
 	if b.options.Load().Lenient {
 		options.LeaveOut = func(err *meta.ImportError) { note("definitions: left out", err.Object, err.Error()) }
 	}
-	commands, err := meta.ImportWith(bytes.NewReader(text), b.state.View(), options)
-	if !errors.Is(err, meta.ErrNotJSON) {
-		return commands, err
-	}
-	// Retry with what editors add to JSON, such as comments or a byte-order mark.
-	plain, wrong := textfile.JSON(text)
-	if wrong != nil {
-		return nil, fmt.Errorf("%w: %w", meta.ErrNotJSON, wrong)
-	}
-	return meta.ImportWith(bytes.NewReader(plain), b.state.View(), options)
+	return meta.ImportWith(bytes.NewReader(text), b.state.View(), options)
 }
 
 // DefinitionsError means that the file in Options.Definitions is unreadable or invalid.

@@ -126,6 +126,7 @@ var layers = []layer{
 	{"internal/standby", 7, []string{"github.com/prometheus/client_golang/", "github.com/klauspost/compress/zstd"}},
 	{"kv", 0, []string{"go.etcd.io/bbolt"}},
 	{"schedule", 0, nil},
+	{"internal/yamlfile", 0, []string{"go.yaml.in/yaml/v3"}},
 	{"textfile", 0, []string{"golang.org/x/text/"}},
 	{"memory", 0, []string{"golang.org/x/sys/unix"}},
 	{"web", 1, nil},

@@ -14,13 +14,12 @@ func TestRead(t *testing.T) {
 		t.Errorf("a missing file: %v", err)
 	}
 	for saved, want := range map[string]string{
-		"":                            "",
-		"sé\r\n":                      "sé\r\n",
-		"\xef\xbb\xbfsé":              "sé",
-		utf16Text("sé", true, false):  "sé",
-		utf16Text("sé", true, true):   "sé",
-		"a\x00\xe9\x80":               "a\x00\xe9\x80", // random bytes
-		"\xff\xfe and an odd length.": "\xff\xfe and an odd length.",
+		"":                     "",
+		"sé\r\n":               "sé\r\n",
+		"\xef\xbb\xbfsé":       "sé",
+		utf16Text("sé", false): "sé",
+		utf16Text("sé", true):  "sé",
+		"a\x00\xe9\x80":        "a\x00\xe9\x80", // random bytes
 	} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {
 			t.Fatal(err)

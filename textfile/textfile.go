@@ -6,10 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"unicode/utf8"
-
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
 )
 
 // PlaceError is an error at a position in a text.
@@ -32,54 +28,18 @@ func At(text []byte, offset int, err error) error {
 	return &PlaceError{1 + bytes.Count(before, []byte("\n")), 1 + utf8.RuneCount(line), err}
 }
 
-var byteOrderMark = []byte("\xef\xbb\xbf")
-
-// Decode converts UTF-8 or UTF-16 text to UTF-8 without a byte-order mark. Other encodings cannot be
-// identified reliably and result in a *PlaceError.
-func Decode(text []byte) ([]byte, error) {
-	if order, is := utf16Order(text); is {
-		if len(text)%2 != 0 { // the decoder would silently substitute U+FFFD
-			return nil, errors.New("the file is UTF-16 and ends in the middle of a character")
-		}
-		return unicode.UTF16(order, unicode.UseBOM).NewDecoder().Bytes(text)
-	}
-	text = bytes.TrimPrefix(text, byteOrderMark)
-	if _, valid, err := transform.Bytes(encoding.UTF8Validator, text); err != nil {
-		return nil, At(text, valid, fmt.Errorf("the byte 0x%02x is not UTF-8; save the file as UTF-8", text[valid]))
-	}
-	return text, nil
-}
-
-// hasMark reports whether text begins with a UTF-8 or UTF-16 byte-order mark.
-func hasMark(text []byte) bool {
-	return bytes.HasPrefix(text, byteOrderMark) || bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff"))
-}
-
-// utf16Order reports whether text is UTF-16, and its byte order. Without a byte-order mark it uses the
-// first character, which is ASCII in every format that amqpd reads.
-func utf16Order(text []byte) (order unicode.Endianness, is bool) {
-	switch {
-	case len(text) < 2:
-	case text[0] == 0xff && text[1] == 0xfe, text[0] != 0 && text[1] == 0:
-		return unicode.LittleEndian, true
-	case text[0] == 0xfe && text[1] == 0xff, text[0] == 0 && text[1] != 0:
-		return unicode.BigEndian, true
-	}
-	return order, false
-}
-
 // JSON converts lenient JSON to valid JSON. It accepts the encodings of Decode, comments (// and /*
 // */), trailing commas, and the strings that RabbitMQ accepts: single-quoted, or containing tabs and
 // other control characters. Removed text is replaced with spaces. If the text starts like an object or
-// a list, a syntax error is a *PlaceError.
+// a list, a syntax error is a *PlaceError. As in encoding/json, a string may have bytes that are not UTF-8.
 //
 // The tailscale/hujson library is unsuitable here. It rejects those strings, its errors quote a
 // malformed string, which may be a password, and it recurses without a limit, so a few megabytes of
 // "[" crash the process.
 func JSON(text []byte) ([]byte, error) {
-	text, err := Decode(text)
-	if err != nil {
-		return nil, err
+	text = Decode(text)
+	if json.Valid(text) {
+		return text, nil
 	}
 	plain := strict(text)
 	if json.Valid(plain) {
@@ -88,8 +48,11 @@ func JSON(text []byte) ([]byte, error) {
 	if escaped := escape(plain); json.Valid(escaped) {
 		return escaped, nil
 	}
+	if err := Check(text); err != nil {
+		return nil, err
+	}
 	var any any
-	err = json.Unmarshal(plain, &any)
+	err := json.Unmarshal(plain, &any)
 	if bad := (*json.SyntaxError)(nil); errors.As(err, &bad) && bytes.IndexAny(bytes.TrimSpace(plain), "{[") == 0 {
 		return nil, At(text, int(bad.Offset)-1, err)
 	}

@@ -8,11 +8,8 @@ import (
 	"unicode/utf16"
 )
 
-func utf16Text(text string, mark, big bool) string {
-	units := utf16.Encode([]rune(text))
-	if mark {
-		units = append([]uint16{0xfeff}, units...)
-	}
+func utf16Text(text string, big bool) string {
+	units := utf16.Encode([]rune("\ufeff" + text))
 	var out []byte
 	for _, u := range units {
 		if big {
@@ -29,10 +26,8 @@ func TestJSON(t *testing.T) {
 	for name, text := range map[string]string{
 		"plain":             want,
 		"byte-order mark":   "\xef\xbb\xbf" + want,
-		"UTF-16 LE, marked": utf16Text(want, true, false),
-		"UTF-16 BE, marked": utf16Text(want, true, true),
-		"UTF-16 LE":         utf16Text(want, false, false),
-		"UTF-16 BE":         utf16Text(want, false, true),
+		"UTF-16 LE, marked": utf16Text(want, false),
+		"UTF-16 BE, marked": utf16Text(want, true),
 		"CRLF":              "{\r\n\"a\":[\"é, // 𝄞\",\r\n{\"b\":\"\\\\\\\"\"}]\r\n}\r\n",
 		"last commas":       `{"a":["é, // 𝄞",{"b":"\\\"" , } , ],}`,
 		"comments":          "// ours\n{/* a, */\"a\":[\"é, // 𝄞\",{\"b\":\"\\\\\\\"\",//}\r\n /*]*/}/**/]} // end",
@@ -83,7 +78,7 @@ func TestJSON_SaysWhereItIsWrong(t *testing.T) {
 		"[\"\xc3":            "line 1, column 3: the byte 0xc3 is not UTF-8; save the file as UTF-8",
 		`["s3\cret"]`:        "line 1, column 6: invalid character 'c' in string escape code",
 		"nonsense":           "invalid character 'o' in literal null (expecting 'u')",
-		"\xff\xfe{":          "the file is UTF-16 and ends in the middle of a character",
+		"{\x00}\x00":         "line 1, column 2: there is a zero byte, as in UTF-32 or in UTF-16 without a byte-order mark; save the file as UTF-8",
 	} {
 		if _, err := JSON([]byte(text)); err == nil || err.Error() != want {
 			t.Errorf("%q:\n got %v\nwant %s", text, err, want)
@@ -107,7 +102,7 @@ func FuzzJSON(f *testing.F) {
 		if err == nil && !json.Valid(got) {
 			t.Fatalf("%q became %q", text, got)
 		}
-		if _, bad := Decode(text); json.Valid(text) && bad == nil && string(got) != string(text) {
+		if json.Valid(text) && string(got) != string(text) {
 			t.Fatalf("%q became %q, %v", text, got, err)
 		}
 	})

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/textfile"
 )
 
 // maxBody is the largest body that a broker can be set to accept, in bytes. The limit keeps an input without line breaks from
@@ -58,11 +60,11 @@ func (o *publishOptions) openInput(c *call, args []string) (input io.Reader, clo
 func (o *publishOptions) readerOf(input io.Reader, isJSON bool, args []string) messageReader {
 	switch {
 	case isJSON:
-		return readJSON(newTextReader(input))
+		return readJSON(textfile.NewReader(input))
 	case len(args) == 2 || o.flags.Changed("file"):
 		return readWhole(input)
 	}
-	return readLines(newTextReader(input))
+	return readLines(textfile.NewReader(input))
 }
 
 // readWhole returns all of the input as one message.

@@ -33,9 +33,8 @@ func TestPublish_ObeysAByteOrderMark(t *testing.T) {
 		n.publish(lines, "q", "--file", "-")
 		n.expectBodies("q", "one", "😀", long, long, "😀", lines)
 	}
-	for _, broken := range []string{"\xff\xfea\x00b", "\xff\xfe\x00\xd8a\x00", "\xff\xfe\x00\x00a\x00\x00\x00"} {
-		contains(t, n.run(broken, "publish", "q").errOut, "UTF-", "0 messages confirmed")
-	}
+	n.publish("\xff\xfea\x00b", "q")
+	n.expectBodies("q", "a\ufffd")
 	n.publish("\xff\n", "q")
 	n.expectBodies("q", "\xff")
 }

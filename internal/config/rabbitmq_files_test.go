@@ -60,6 +60,13 @@ func TestLoadConfig_LineEndsAndEncodings(t *testing.T) {
 	}
 }
 
+func TestLoadConfig_RefusesAnUnknownYAMLTag(t *testing.T) {
+	_, err := load(t, "a.yaml", "heartbeat: 5\ndefault-pass: !env PASSWORD\n")
+	if err == nil || !strings.Contains(err.Error(), "line 2: amqpd does not know the YAML tag !env") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestLoadConfig_TextStaysAsTyped(t *testing.T) {
 	for _, typed := range []string{"012345", "0x1F", "1e3", "1.10", "1_000", "2024-01-02", "null", "~", "True", "+7", ".inf"} {
 		c, err := load(t, "a.yaml", "default-pass: "+typed+"\ncluster-secret: "+typed)

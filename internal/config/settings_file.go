@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"amqpd/internal/config/parse"
+	"amqpd/internal/yamlfile"
 	"amqpd/textfile"
 )
 
@@ -86,8 +86,12 @@ func (yamlAsTyped) Encode(map[string]any) ([]byte, error) { return nil, errors.E
 
 // Decode implements viper.Codec.
 func (yamlAsTyped) Decode(text []byte, values map[string]any) error {
+	root, err := yamlfile.Parse(text)
+	if root == nil {
+		return err
+	}
 	var nodes map[string]yaml.Node
-	if err := decodeOneDocument(text, &nodes); err != nil {
+	if err := root.Decode(&nodes); err != nil {
 		return err
 	}
 	for key, node := range nodes {
@@ -161,29 +165,5 @@ func keepText(node *yaml.Node, key string) {
 	case node.Kind != yaml.ScalarNode, node.ShortTag() == "!!null" && !secret:
 	case textual(key), octal.MatchString(node.Value):
 		node.Tag = "!!str"
-	}
-}
-
-// decodeOneDocument is like yaml.Unmarshal, which would ignore all documents but the first, and with them their
-// settings. Empty documents, such as after a final "---", are allowed.
-func decodeOneDocument(text []byte, into any) error {
-	decoder, found := yaml.NewDecoder(bytes.NewReader(text)), false
-	for {
-		var document yaml.Node
-		err := decoder.Decode(&document)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-			return err
-		case len(document.Content) == 0 || document.Content[0].ShortTag() == "!!null":
-			continue
-		case found:
-			return fmt.Errorf("line %d: a second YAML document begins; remove the --- between the settings", document.Line)
-		}
-		found = true
-		if err := document.Decode(into); err != nil {
-			return err
-		}
 	}
 }

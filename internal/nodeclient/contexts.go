@@ -73,7 +73,7 @@ func ReadContexts() (*ContextFile, error) {
 	if info.Mode().Perm()&0o077 != 0 {
 		return nil, fmt.Errorf("%s has passwords, but other users may read it; run: chmod 600 %[1]s", f.Path)
 	}
-	text, err := textfile.Read(f.Path)
+	text, err := textfile.Lines(f.Path)
 	if err == nil {
 		text, err = textfile.JSON(text)
 	}

@@ -70,13 +70,7 @@ func shellFor(path string) (*exec.Cmd, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := textfile.Lines(path)
-	if place := (*textfile.PlaceError)(nil); errors.As(err, &place) { // the shell accepts any encoding in a comment
-		text, err = original, nil
-	}
-	if err != nil {
-		return nil, err
-	}
+	text := textfile.WithLF(textfile.Decode(original)) // not checked, because the shell accepts any encoding in a comment
 	if !bytes.Equal(text, original) {
 		return exec.Command("sh", "-c", beforeScript+runText+afterScript, path, string(text)), nil
 	}

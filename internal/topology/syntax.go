@@ -21,8 +21,8 @@ var errEmpty = errors.New(`the file is empty; a file that defines nothing on pur
 
 // parse returns the root of a file.
 func parse(content []byte) (*yaml.Node, error) {
-	content, err := textfile.Decode(content)
-	if err != nil {
+	content = textfile.Decode(content)
+	if err := textfile.Check(content); err != nil {
 		return nil, err
 	}
 	start := bytes.TrimSpace(content)

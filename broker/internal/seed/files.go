@@ -39,13 +39,12 @@ func (s Files) Define() (users, vhosts bool, err error) {
 		if err != nil {
 			return fmt.Errorf("read definitions: %w", err)
 		}
-		var file struct{ Users, Vhosts []json.RawMessage }
-		if json.Unmarshal(text, &file) != nil {
-			if text, err = textfile.JSON(text); err != nil {
-				return err
-			}
-			_ = json.Unmarshal(text, &file)
+		text, err = textfile.JSON(text)
+		if err != nil {
+			return err
 		}
+		var file struct{ Users, Vhosts []json.RawMessage }
+		_ = json.Unmarshal(text, &file)
 		users = users || len(file.Users) > 0
 		vhosts = vhosts || len(file.Vhosts) > 0
 		return nil
