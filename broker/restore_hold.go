@@ -67,7 +67,7 @@ func (heldError) Unwrap() error { return ErrClosed }
 
 // forConnection has the cause of a shutdown, after which the clients of every protocol try again.
 func (e heldError) forConnection() *amqp.Error {
-	return amqp.ConnectionForced(e.Error()).Because(amqp.CauseShutdown)
+	return amqp.ConnectionForced("%s", e.Error()).Because(amqp.CauseShutdown)
 }
 
 // CheckRestores returns an errors.ErrUnsupported while a node of release 0.9.0 would ignore a hold.

@@ -215,14 +215,14 @@ var operationBodies = []requestBody{
 			{name: "forget", kind: "array", doc: "The sources whose blocks are to be stored again"},
 			{name: "keep_links", kind: "boolean", doc: "Whether the links go on running"},
 		},
-		example: `{"keep_links":true}`,
+		example: `{"holds":[{"vhost":"none","queue":"q","restore":"r"}],"forget":["s"],"keep_links":true}`,
 	},
 	{
 		name: "RestoreRecordsRequest", routes: []string{"POST /api/restore/records"},
 		members: []input{{name: "records", kind: "array", doc: "The items of an archive's section amqpd_records", open: true, members: []input{
 			{name: "vhost", kind: "string", doc: "The record's virtual host"},
 		}}},
-		example: `{"records":[]}`,
+		example: `{"records":[{"vhost":"/"}]}`,
 	},
 	{name: "RestorePositionsRequest", routes: []string{"POST /api/restore/positions"}, example: `{}`},
 }

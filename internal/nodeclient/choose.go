@@ -238,7 +238,9 @@ func (t Target) checkAgreement(ctx context.Context, urlName, dirName, nodeName s
 		return nil
 	}
 	here, err := local(ctx, t.DataDir, true)
-	defer here.Close()
+	if err == nil {
+		defer here.Close()
+	}
 	switch {
 	case err != nil:
 	case isAMQP:

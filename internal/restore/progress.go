@@ -29,7 +29,7 @@ type Progress struct {
 
 // ReadProgress asks the node of a run for its Progress.
 func ReadProgress(run *operation.Run) (p Progress, err error) {
-	err = importer.Persist(run.Ctx, func() error { return run.Get("/api/restore", &p) })
+	err = run.Get("/api/restore", &p)
 	isOld := func(status int) bool { return nodeclient.HasStatus(err, status) }
 	if isOld(http.StatusNotFound) || isOld(http.StatusMethodNotAllowed) || isOld(http.StatusNotImplemented) {
 		return p, errors.New("this command needs amqpd 0.10.0 or later on all nodes of the target. " +
@@ -112,7 +112,11 @@ func (x *restoration) isDone() bool {
 
 // checkWhole fails unless the target says that it has every block. A queue that was purged or deleted meanwhile has lost its record.
 func (x *restoration) checkWhole() error {
-	progress, err := ReadProgress(x.Run)
+	var progress Progress
+	err := importer.Persist(x.Ctx, func() (err error) {
+		progress, err = ReadProgress(x.Run)
+		return err
+	})
 	if err != nil {
 		return err
 	}
