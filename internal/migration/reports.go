@@ -41,8 +41,8 @@ func (m *migration) checkReports(ctx context.Context) error {
 		case err != nil:
 			return fmt.Errorf("the %s: %w", role, err)
 		case overview.NoStatistics && n == m.source:
-			return operation.Fail(operation.ExitUnavailable, "the source has %s, so this command cannot verify that its streams and queues "+
-				"arrive whole; nothing was changed.\nSet both to false on its nodes, and restart them. "+
+			return operation.Fail(operation.ExitUnavailable, "this command cannot verify that the streams and queues arrive whole, because "+
+				"the source has %s; nothing was changed.\nSet both to false on its nodes, and restart them. "+
 				"A restart loses transient messages and queues; to keep those, use a shovel instead.", statisticsSettings)
 		case overview.NoStatistics && overview.QueueTotals:
 			return operation.Fail(operation.ExitUnavailable, "the target has management.enable_queue_totals and no statistics, so its definitions show no queues "+
