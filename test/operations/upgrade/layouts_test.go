@@ -3,6 +3,7 @@ package upgrade
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/json"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -62,7 +63,7 @@ func fillLayouts(t *testing.T, n *node.Node) {
 }
 
 // sameLayouts checks the messages of fillLayouts, and that the stream can be continued.
-func sameLayouts(t *testing.T, n *node.Node) {
+func sameLayouts(t *testing.T, n *node.Node, isRestored bool) {
 	t.Helper()
 	var want []int
 	for priority := priorities - 1; priority >= 0; priority-- {
@@ -73,7 +74,18 @@ func sameLayouts(t *testing.T, n *node.Node) {
 	expectMessages(t, n, "sorted", want)
 	const end = bursts * burst
 	publishBurst(t, n, "busy", end, end+1)
-	readStream(t, n, "busy", message, amqp.Table{"x-stream-offset": "first"}, 0, end+1, 1)
+	if !isRestored {
+		readStream(t, n, "busy", message, amqp.Table{"x-stream-offset": "first"}, 0, end+1, 1)
+		return
+	}
+	readStream(t, n, "busy", message, amqp.Table{"x-stream-offset": "first"}, 0, end, 1)
+	var tracking struct {
+		Next int `json:"next_offset"`
+	}
+	must.OK(t, json.Unmarshal(n.Ask("GET", "/api/stream/%2F/busy/tracking", ""), &tracking))
+	last := tracking.Next - 1
+	must.Equal(t, last >= end+1<<40, true) // a restored stream uses no offset that its original may have used
+	readStream(t, n, "busy", func(int) amqp.Publishing { return message(end) }, amqp.Table{"x-stream-offset": int64(end)}, last, last+1, 1)
 }
 
 // A release chooses these layouts by load and timing, so a recording could lack them and pass all other tests.

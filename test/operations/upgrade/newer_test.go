@@ -3,6 +3,7 @@ package upgrade
 import (
 	"bytes"
 	"fmt"
+	"strings"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -55,7 +56,7 @@ func sameNewer(t *testing.T, n *node.Node, release string) {
 	}
 	if format >= 6 {
 		sameAMQP10(t, n)
-		sameLayouts(t, n)
+		sameLayouts(t, n, strings.HasSuffix(release, ".tar.zst"))
 	}
 	if format < 4 {
 		return
