@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,9 +31,12 @@ type Endpoints struct {
 
 // Provider is an identity provider. It is safe for concurrent use.
 type Provider struct {
+	Issuer    string    // as it is configured; may be ""
 	Discovery string    // the URL of the document that lists the endpoints; may be ""
 	Endpoints Endpoints // take precedence over that document
 	Transport http.RoundTripper
+
+	announced atomic.Pointer[string] // the issuer in the discovery document, once that has been read
 
 	mu       sync.Mutex
 	keys     map[string][]Key // guarded by mu
@@ -117,9 +121,16 @@ func (p *Provider) endpoint(ctx context.Context, which func(*Endpoints) string) 
 	if configured := which(&p.Endpoints); configured != "" {
 		return configured, nil
 	}
-	var found Endpoints
-	if err := p.get(ctx, p.Discovery, &found); err != nil {
+	var document struct {
+		Endpoints
+		Issuer string
+	}
+	if err := p.get(ctx, p.Discovery, &document); err != nil {
 		return "", fmt.Errorf("discovery: %w", err)
+	}
+	found := document.Endpoints
+	if document.Issuer != "" {
+		p.announced.Store(&document.Issuer)
 	}
 	if err := CheckURL(which(&found)); err != nil {
 		return "", fmt.Errorf("discovery: the endpoint %q %w", which(&found), err)

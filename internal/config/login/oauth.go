@@ -109,6 +109,7 @@ func provider(r *optionReader) *oauth.Provider {
 		Authorization: option(r, "authorization_endpoint", "", providerURL), Token: option(r, "token_endpoint", "", providerURL),
 	}}
 	if issuer := option(r, "issuer", "", providerURL); issuer != "" {
+		p.Issuer = issuer
 		p.Discovery = strings.TrimSuffix(issuer, "/") + "/" + strings.TrimPrefix(cmp.Or(r.values["discovery_endpoint_path"], discoveryPath), "/")
 		if query := r.params("discovery_endpoint_params").Encode(); query != "" {
 			p.Discovery += "?" + query
