@@ -59,8 +59,20 @@ func (h jobHost) Record(ctx context.Context, timeout time.Duration, c meta.Comma
 	return h.record(ctx, timeout, c)
 }
 
-func (h jobHost) DeleteOrphans(view *meta.View, ids []uint64) {
-	h.workers.deletions.Add(func(t *batch) { t.tryToDelete(ids, condition{parametersOf: view, reason: fate.LinkRemoved}) })
+// LinkOrphan is a queue that no link needs any more.
+type LinkOrphan = job.Orphan
+
+func (h jobHost) DeleteOrphans(view *meta.View, orphans []LinkOrphan) {
+	ids := map[bool][]uint64{}
+	for _, o := range orphans {
+		if !o.NotYet {
+			ids[o.IfEmpty] = append(ids[o.IfEmpty], o.ID)
+		}
+	}
+	for ifEmpty, some := range ids {
+		when := condition{ifEmpty: ifEmpty, ifUnheld: ifEmpty, parametersOf: view, reason: fate.LinkRemoved}
+		h.workers.deletions.Add(func(t *batch) { t.tryToDelete(some, when) })
+	}
 }
 
 func (h jobHost) Policies(view *meta.View, vhost string) (*policy.Matcher, bool) {

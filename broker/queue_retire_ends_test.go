@@ -70,14 +70,14 @@ func TestEnd_OfAnOrphan(t *testing.T) {
 	o := newOwing(t, amqp.QueueDeclare{Durable: true}, false)
 	host, stale := jobHost{o.leader}, o.leader.state.View()
 	put(t, o.other, meta.PutParameter{Parameter: meta.Parameter{Vhost: "/", Component: "shovel", Name: "again", Value: []byte("{}")}})
-	host.DeleteOrphans(stale, []uint64{o.source.id})
+	host.DeleteOrphans(stale, []LinkOrphan{{ID: o.source.id}})
 	done := make(chan struct{})
 	o.leader.workers.deletions.Add(func(*batch) { close(done) })
 	<-done
 	if o.source.removed.Load() {
 		t.Fatal("the backlog of a shovel that is defined again has ended")
 	}
-	host.DeleteOrphans(o.leader.state.View(), []uint64{o.source.id})
+	host.DeleteOrphans(o.leader.state.View(), []LinkOrphan{{ID: o.source.id}})
 	o.lettersArrive()
 }
 

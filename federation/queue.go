@@ -47,7 +47,7 @@ func (l *queueLink) session(ctx context.Context, s *session) error {
 	}
 	v := &valve{l: l, s: s, held: make(chan struct{}, 1)}
 	return l.pumpWhile(ctx, s, link.Options{
-		Edit: l.editor(s.up), MayPublish: v.mayPublish, Returned: func(_, _ string) error { return errQueueDeleted },
+		Edit: l.editor(s.up), MayPublish: v.mayPublish, Returned: func(_, _ string) (bool, error) { return false, errQueueDeleted },
 	}, v.steer)
 }
 

@@ -270,7 +270,7 @@ func globalParameter(c *call) error {
 // isAboutTenants reports whether a global parameter may say something about another tenant than the caller.
 func isAboutTenants(name string) bool {
 	return meta.IsFindingRecord(name) || meta.IsRestoreRecord(name) ||
-		strings.HasPrefix(name, meta.AppliedGlobalPrefix) || strings.HasPrefix(name, meta.RebindPrefix)
+		strings.HasPrefix(name, meta.AppliedGlobalPrefix) || strings.HasPrefix(name, meta.RebindPrefix) || strings.HasPrefix(name, meta.StartLoginsPrefix)
 }
 
 // putGlobalParameter handles PUT /api/global-parameters/{name}. The value may be any JSON, except that

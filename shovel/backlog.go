@@ -15,11 +15,16 @@ import (
 
 // A shovel from an exchange needs a queue for its backlog. That queue is durable where this cluster is sure to be
 // allowed to declare it, and able to delete it with the shovel. Elsewhere it is exclusive, as in RabbitMQ.
+//
+// A shovel that is given another exchange or key gets another backlog. The earlier one is unbound, and the shovel moves its
+// messages first. It is deleted once it is empty, or with the shovel.
 
 const (
 	backlogPrefix = "amqpd.shovel."
 	// argShovel marks a backlog queue, and tells operators the name of its shovel.
 	argShovel = "x-shovel"
+	// argShovelVhost has the virtual host of that shovel, which need not be that of the queue.
+	argShovelVhost = "x-shovel-vhost"
 )
 
 // fromExchange reports whether the shovel binds a queue of its own.
@@ -48,7 +53,7 @@ func (r *run) declareSource(ctx context.Context, c *link.Conn) (amqp.QueueDeclar
 	if r.b.Cluster() != nil {
 		arguments = amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}, {Key: "x-delivery-limit", Value: amqp.Long(-1)}}
 	}
-	backlog := end{queue: &name, queueArgs: arguments.With(argShovel, amqp.LongStr(r.l.Name))}
+	backlog := end{queue: &name, queueArgs: arguments.With(argShovel, amqp.LongStr(r.l.Name)).With(argShovelVhost, amqp.LongStr(r.l.Vhost))}
 	queue, err := backlog.declare(ctx, c)
 	if err != nil {
 		return queue, err
@@ -56,26 +61,98 @@ func (r *run) declareSource(ctx context.Context, c *link.Conn) (amqp.QueueDeclar
 	return queue, c.Call(ctx, &amqp.QueueBind{Queue: name, Exchange: *r.src.exchange, RoutingKey: *r.src.key}, nil)
 }
 
+// shovelOf returns the name of the shovel that a queue is a backlog of, or "".
+func shovelOf(q *meta.Queue) string {
+	if !strings.HasPrefix(q.Name, backlogPrefix) {
+		return ""
+	}
+	mark, _ := q.Arguments.Get(argShovel)
+	name, _ := mark.Str()
+	return name
+}
+
+// earlierBacklogs returns the backlogs that the shovel has had before it was changed. A queue that does not name the virtual host
+// of its shovel counts only if no other virtual host has a shovel of the same name.
+func (r *run) earlierBacklogs() (queues []*meta.Queue) {
+	if r.parameter == nil || (r.fromExchange() && r.backlogName() == "") { // see orphanedBacklogs
+		return nil
+	}
+	view, namesakes := r.b.Definitions(), 0
+	for v := range view.Vhosts() {
+		_, exists := view.Parameter(v.Name, Kind, r.l.Name)
+		if exists {
+			namesakes++
+		}
+		for q := range view.QueuesFrom(v.Name, backlogPrefix) {
+			if !strings.HasPrefix(q.Name, backlogPrefix) {
+				break
+			}
+			if shovelOf(q) == r.l.Name && q.Name != r.backlogName() {
+				queues = append(queues, q)
+			}
+		}
+	}
+	return slices.DeleteFunc(queues, func(q *meta.Queue) bool {
+		mark, isMarked := q.Arguments.Get(argShovelVhost)
+		vhost, _ := mark.Str()
+		return (isMarked && vhost != r.l.Vhost) || (!isMarked && namesakes > 1)
+	})
+}
+
+// unbindEarlierBacklogs keeps new messages out of the earlier backlogs.
+func (r *run) unbindEarlierBacklogs() error {
+	for _, q := range r.earlierBacklogs() {
+		for binding := range r.b.Definitions().BindingsTo(q.Vhost, "queue", q.Name) {
+			err := r.b.Apply(meta.Unbind{Binding: *binding})
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// earlierBacklogToMove returns an earlier backlog with messages that the connection can read, or else a queue without messages.
+func (r *run) earlierBacklogToMove(ctx context.Context, c *link.Conn) (queue amqp.QueueDeclareOk) {
+	if r.backlogName() == "" {
+		return queue
+	}
+	for _, q := range r.earlierBacklogs() {
+		if q.Vhost == c.URI().Vhost && queue.MessageCount == 0 {
+			_ = c.Call(ctx, &amqp.QueueDeclare{Queue: q.Name, Passive: true}, &queue) // an empty one may just have been deleted
+		}
+	}
+	return queue
+}
+
 // orphanedBacklogs implements broker.LinkKind.Orphans. A shovel that has become invalid, or cannot use its backlog
 // after an edit, keeps it until it is deleted.
-func orphanedBacklogs(view *meta.View, defined []broker.LinkSpec) (ids []uint64) {
-	used, inDoubt := map[string]bool{}, map[string]bool{} // by the name of the queue, and of the shovel
+func orphanedBacklogs(view *meta.View, defined []broker.LinkSpec) (orphans []broker.LinkOrphan) {
+	used := map[string]bool{}                                                         // by the name of the queue
+	exists, keeps, changes := map[string]bool{}, map[string]bool{}, map[string]bool{} // by the name of the shovel
 	for _, spec := range defined {
 		c := spec.Config.(config)
-		used[c.backlogName()] = true
-		if c.definition == nil || c.fromExchange() && c.backlogName() == "" {
-			inDoubt[spec.Name] = true
+		used[c.backlogName()], exists[spec.Name] = true, true
+		if c.definition == nil || (c.fromExchange() && c.backlogName() == "") {
+			keeps[spec.Name] = true
+		}
+		if c.backlogName() != "" && !c.hasBoundBacklog(view) {
+			changes[spec.Name] = true
 		}
 	}
 	for q := range view.QueuesByID() {
-		if !strings.HasPrefix(q.Name, backlogPrefix) || used[q.Name] {
-			continue
-		}
-		mark, marked := q.Arguments.Get(argShovel)
-		shovel, _ := mark.Str()
-		if marked && !inDoubt[shovel] {
-			ids = append(ids, q.ID)
+		shovel := shovelOf(q)
+		if shovel != "" && !used[q.Name] && !keeps[shovel] {
+			orphans = append(orphans, broker.LinkOrphan{ID: q.ID, IfEmpty: exists[shovel], NotYet: changes[shovel]})
 		}
 	}
-	return ids
+	return orphans
+}
+
+// hasBoundBacklog reports whether the shovel's present backlog gets messages. Until then, an earlier one must go on getting them.
+func (c config) hasBoundBacklog(view *meta.View) bool {
+	for range view.BindingsTo(c.src.uris[0].Vhost, "queue", c.backlogName()) {
+		return true
+	}
+	return false
 }

@@ -18,6 +18,7 @@ import (
 	"amqpd/internal/link"
 	"amqpd/internal/pki"
 	"amqpd/internal/steady"
+	"amqpd/policy"
 	"amqpd/protocol"
 )
 
@@ -185,6 +186,9 @@ func (r *run) connect(ctx context.Context) error {
 			return fmt.Errorf("source: %w", err)
 		}
 	}
+	if err := r.unbindEarlierBacklogs(); err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
 	if err := r.dialDestination(ctx); err != nil {
 		return fmt.Errorf("destination: %w", err)
 	}
@@ -218,6 +222,9 @@ func (r *run) connect(ctx context.Context) error {
 	if r.remaining() == 0 {
 		return nil
 	}
+	if earlier := r.earlierBacklogToMove(ctx, src); earlier.MessageCount > 0 { // its messages are older
+		queue, length = earlier, int64(earlier.MessageCount)
+	}
 	err = r.move(ctx, src, dest, queue.Queue, length)
 	switch {
 	case err == nil, errors.Is(err, errRewound), r.bookmark.refused(err):
@@ -233,7 +240,13 @@ func (r *run) connect(ctx context.Context) error {
 func (r *run) move(ctx context.Context, src, dest *link.Conn, queue string, length int64) error {
 	o := link.Options{
 		AckMode: r.ackMode, Prefetch: r.prefetch, Limit: uint64(max(r.remaining(), 0)), Counters: &r.counters,
-		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, MayAcknowledge: r.l.MayAcknowledge, Returned: r.returned,
+		Edit: r.editor(r.forwardHeader(src.URI(), dest.URI())), MayPublish: r.l.Leased, MayAcknowledge: r.l.MayAcknowledge,
+		Returned: func(exchange, key string) (bool, error) {
+			return r.returned(exchange, key, r.readsStream(src.URI(), queue))
+		},
+	}
+	if queue != r.backlogName() && r.backlogName() != "" { // an earlier backlog gets no more messages
+		o.Limit = min(uint64(length), cmp.Or(o.Limit, math.MaxUint64))
 	}
 	if r.dest.address != "" {
 		o.Edit = r.overlayEditor()
@@ -311,20 +324,31 @@ func (r *run) setPump(p *link.Pump) {
 	r.pump = p
 }
 
-// returned handles a message that has reached no queue. RabbitMQ drops it silently. That is right for an exchange, but a
-// dest-queue has been deleted: the shovel reconnects to declare it, and the message stays in the source.
-func (r *run) returned(exchange, key string) error {
+// returned handles a message that has reached no queue. A dest-queue has been deleted then: the shovel reconnects to declare it, and
+// the message stays in the source. Waiting would stall a shovel into an exchange for good, so that shovel rejects the message at
+// its source, whose dead-letter exchange gets it. A stream keeps the message anyway, and RabbitMQ 3 refuses a rejection there.
+func (r *run) returned(exchange, key string, fromStream bool) (reject bool, err error) {
 	if r.dest.queue != nil {
-		return fmt.Errorf("queue '%s' no longer exists", *r.dest.queue)
+		return false, fmt.Errorf("queue '%s' no longer exists", *r.dest.queue)
 	}
+	reject = r.ackMode == link.OnConfirm && !fromStream
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.loggedUnroutable) >= logPause {
 		r.loggedUnroutable = time.Now()
-		r.log.Warn("shovel dropped a message that the destination routes to no queue",
+		r.log.Warn("the destination routes a message of a shovel to no queue", slog.Bool("rejected_at_source", reject),
 			slog.String("exchange", exchange), slog.String("routing_key", key), slog.Uint64("total", r.counters.Unroutable.Load()))
 	}
-	return nil
+	return reject, nil
+}
+
+// readsStream reports whether the source is a stream. Of another broker's queue that is known once it has delivered a message.
+func (r *run) readsStream(src link.URI, queue string) bool {
+	if src.Local() && r.src.address == "" {
+		q, exists := r.b.Definitions().Queue(src.Vhost, queue)
+		return exists && q.Kind == policy.Stream.String()
+	}
+	return r.src.isNamed() && !r.bookmark.position().Queue
 }
 
 // finish deletes a shovel that has moved all its messages, or reached its lifetime.

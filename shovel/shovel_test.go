@@ -103,11 +103,14 @@ func TestStart_UncheckedShovelWaits(t *testing.T) {
 // An error keeps the message in the source. Only an exchange may route it nowhere.
 func TestReturned_IsAnErrorForAQueue(t *testing.T) {
 	r := run{config: config{definition: new(definition)}, log: slog.New(slog.DiscardHandler)}
-	if r.returned("x", "k") != nil {
-		t.Error("an exchange without a binding stops the shovel")
+	for _, fromStream := range []bool{false, true} {
+		reject, err := r.returned("x", "k", fromStream)
+		if err != nil || reject == fromStream {
+			t.Errorf("an exchange without a binding, from a stream %t: rejected %t, %v", fromStream, reject, err)
+		}
 	}
 	r.dest.queue = new("q")
-	if r.returned("", "q") == nil {
+	if _, err := r.returned("", "q", false); err == nil {
 		t.Error("the message for a deleted queue is dropped")
 	}
 }

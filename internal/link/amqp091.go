@@ -59,6 +59,10 @@ func (w wire091) appendAcks(b []byte, tags []uint64, oldest bool) []byte {
 	return appendBasicAcks(b, tags, oldest)
 }
 
+func (wire091) appendReject(b []byte, tag uint64) []byte {
+	return amqp.BasicReject{DeliveryTag: tag}.Append(b, pumpChannel)
+}
+
 func appendBasicAcks(b []byte, tags []uint64, oldest bool) []byte {
 	if oldest {
 		tags = tags[len(tags)-1:]
@@ -75,7 +79,13 @@ func (w wire091) received(p *Pump, content *amqp.Content) error {
 		var m amqp.BasicReturn
 		_ = m.Parse(content.Args) // a routing key need not be UTF-8
 		p.o.Counters.Unroutable.Add(1)
-		return p.o.Returned(m.Exchange, m.RoutingKey)
+		reject, err := p.o.Returned(m.Exchange, m.RoutingKey)
+		if reject {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.markReturned(&returnedMessage{m.Exchange, m.RoutingKey, content.HeaderPayload, content.Body})
+		}
+		return err
 	}
 	if w.Conn != p.src || content.Method != amqp.MethodBasicDeliver {
 		return fmt.Errorf("the broker sent an unexpected %v", content.Method)

@@ -241,6 +241,21 @@ func (w *wire10) appendAcks(b []byte, tags []uint64, _ bool) []byte {
 		}
 		b, tags = client.AppendAccepted(b, first, first+uint32(n-1)), tags[n:]
 	}
+	return w.appendGrant(b)
+}
+
+func (w *wire10) appendReject(b []byte, tag uint64) []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.granted++
+	id := w.ids[tag]
+	delete(w.ids, tag)
+	rejection := frame.Disposition{Receiver: true, First: id, Last: id, Settled: true, State: frame.Encode(frame.KindRejected)}
+	return w.appendGrant(rejection.Append(b, 0))
+}
+
+// appendGrant gives the source the credit that the settled messages have freed. REQUIRES mu.
+func (w *wire10) appendGrant(b []byte) []byte {
 	skipped := w.pump.Load().skipped.Load() // it does not count towards the limit
 	return w.link.AppendGrant(b, min(w.granted-skipped, w.most)+skipped)
 }

@@ -46,6 +46,8 @@ type wire interface {
 	roundTrip(ctx context.Context, queue string) error
 	// appendAcks acknowledges ascending tags. oldest means that no earlier delivery is open.
 	appendAcks(b []byte, tags []uint64, oldest bool) []byte
+	// appendReject settles a delivery as rejected, without requeueing it.
+	appendReject(b []byte, tag uint64) []byte
 
 	openDestination(context.Context, AckMode) error
 	// appendMessage appends the pump's current message as send needs it.

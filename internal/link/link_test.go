@@ -81,7 +81,7 @@ func TestWindow_AcknowledgesWhatWasConfirmed(t *testing.T) {
 					delete(inFlight, n)
 				}
 			}
-			for acks := w.appendAcks(nil, min(most, len(w.settled)), appendBasicAcks); len(acks) > 0; {
+			for acks := w.appendAcks(nil, min(most, len(w.settled)), basicAcks{}); len(acks) > 0; {
 				f, n, _ := amqp.ParseFrame(acks, 0)
 				var ack amqp.BasicAck
 				if acks = acks[n:]; ack.Parse(f.Payload[4:]) != nil || !slices.Contains(unacked, ack.DeliveryTag) {
@@ -216,4 +216,11 @@ func TestGatherer(t *testing.T) {
 			t.Errorf("%s: a message after a lone one would wait", name)
 		}
 	}
+}
+
+// basicAcks is a source that needs no connection.
+type basicAcks struct{ wire091 }
+
+func (basicAcks) appendAcks(b []byte, tags []uint64, oldest bool) []byte {
+	return appendBasicAcks(b, tags, oldest)
 }

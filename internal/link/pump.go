@@ -42,8 +42,8 @@ type Options struct {
 	// MayAcknowledge is asked after confirms have arrived. While it says no, the source keeps those messages.
 	MayAcknowledge func() bool
 	// Returned makes messages mandatory, and is called for each that reaches no queue. If it returns an error, the
-	// pump ends with that, and does not acknowledge the message in mode OnConfirm.
-	Returned func(exchange, routingKey string) error
+	// pump ends with that, and does not acknowledge the message in mode OnConfirm. With reject, the source is told to reject it.
+	Returned func(exchange, routingKey string) (reject bool, err error)
 	// Acknowledged is told that so many of the first deliveries are all acknowledged.
 	Acknowledged func(first uint64)
 	// Redial makes one attempt to replace a destination that has failed for the given cause, after a pause. Unlike the
@@ -130,6 +130,7 @@ func NewPump(ctx context.Context, src, dst *Conn, o Options) (*Pump, error) {
 	if p.mostAcks = math.MaxUint64; o.Limit > 0 {
 		p.mostAcks = o.Limit - uint64(o.Prefetch)
 	}
+	p.rejected = map[uint64]bool{}
 	p.gatherer = newGatherer(o.Prefetch)
 	p.dst.Store(dst)
 	src.pump.Store(p)
@@ -443,7 +444,7 @@ func (p *Pump) acknowledge() {
 		p.acknowledgeLater()
 	}
 	p.o.Counters.Forwarded.Add(n)
-	p.acks = p.appendAcks(p.acks[:0], int(n), p.src.wire.appendAcks)
+	p.acks = p.appendAcks(p.acks[:0], int(n), p.src.wire)
 	first := p.queued
 	if len(p.open) > 0 {
 		first = p.open[0] - 1 - p.skipped.Load() // delivery tags count from 1

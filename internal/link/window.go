@@ -17,9 +17,10 @@ type batch struct {
 }
 
 type entry struct {
-	tag     uint64 // the source's delivery tag
-	end     int    // where the message ends in frames
-	settled bool
+	tag      uint64 // the source's delivery tag
+	end      int    // where the message ends in frames
+	settled  bool
+	returned bool // the destination has routed it to no queue
 }
 
 var batches = sync.Pool{New: func() any { return new(batch) }}
@@ -52,12 +53,13 @@ func (b *batch) release() {
 //	                     ▲                 │ nack
 //	                     └──── retries ◄───┘
 type window struct {
-	pending []*batch // nil if empty
-	sent    []*batch
-	retries retries
-	open    []uint64 // tags that are not acknowledged, ascending
-	settled []uint64 // those of them that may be
-	held    int      // bytes of the messages that are not settled
+	pending  []*batch // nil if empty
+	sent     []*batch
+	retries  retries
+	open     []uint64        // tags that are not acknowledged, ascending
+	settled  []uint64        // those of them that may be
+	rejected map[uint64]bool // those of the settled ones that the source is told to reject
+	held     int             // bytes of the messages that are not settled
 
 	queued, published, acknowledged uint64
 
@@ -145,6 +147,9 @@ func (w *window) settle(b *batch, i int, taken bool) {
 	b.open--
 	if taken {
 		w.settled = append(w.settled, m.tag)
+		if m.returned {
+			w.rejected[m.tag] = true
+		}
 		w.held -= len(b.message(i))
 		w.retries.backoff = 0 // a queue that has room for some is being read
 		return
@@ -152,8 +157,15 @@ func (w *window) settle(b *batch, i int, taken bool) {
 	w.retries.refuse(b, i)
 }
 
-// appendAcks appends the acknowledgements of the first count settled messages. encode is wire.appendAcks.
-func (w *window) appendAcks(b []byte, count int, encode func([]byte, []uint64, bool) []byte) []byte {
+// appendAcks appends the acknowledgements of the first count settled messages.
+func (w *window) appendAcks(b []byte, count int, source wire) []byte {
+	encode := func(b []byte, tags []uint64, oldest bool) []byte {
+		b, tags = w.withoutRejected(b, tags, source) // first, because an acknowledgement may cover all earlier tags
+		if len(tags) == 0 {
+			return b
+		}
+		return source.appendAcks(b, tags, oldest)
+	}
 	slices.Sort(w.settled)
 	n := 0
 	for n < count && w.settled[n] == w.open[n] {

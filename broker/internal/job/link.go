@@ -25,9 +25,9 @@ type LinkKind struct {
 	// itself. If it returns earlier, the link keeps its status until it is changed or restarted.
 	// context.Cause(ctx) is ErrLinkRemoved if the link is no longer defined.
 	Run func(ctx context.Context, l *LinkRun)
-	// Orphans, unless nil, returns the IDs of the queues that links of this kind have declared for themselves, and that
+	// Orphans, unless nil, returns the queues that links of this kind have declared for themselves, and that
 	// none of those now defined uses. They are deleted.
-	Orphans func(view *meta.View, defined []LinkSpec) []uint64
+	Orphans func(view *meta.View, defined []LinkSpec) []Orphan
 }
 
 // LinkDefinitions is what the links of a virtual host are derived from.

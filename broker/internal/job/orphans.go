@@ -7,6 +7,13 @@ import (
 // Every node looks for the queues that links have left behind, because a link may be deleted while no node runs it.
 // Each deletes those that it leads.
 
+// Orphan is a queue that no link needs any more.
+type Orphan struct {
+	ID      uint64
+	IfEmpty bool // its link still exists, so the queue stays for as long as it has messages
+	NotYet  bool // its successor gets no messages yet, so it stays, and the next pass looks again
+}
+
 // findOrphans sets orphans, if a search is due. view must be what derive has returned. REQUIRES mu.
 func (r *Runner) findOrphans(view *meta.View) {
 	r.orphans, r.searched = nil, view

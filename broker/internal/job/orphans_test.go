@@ -12,7 +12,7 @@ import (
 func TestOrphans_AreSearchedOnlyAfterChangesOfLinks(t *testing.T) {
 	withLinks(t, 1, func(t *testing.T, k *testLinks, nodes []*fakeHost) {
 		var searches atomic.Int32
-		nodes[0].runner.Add(LinkKind{Name: "searching", Orphans: func(*meta.View, []LinkSpec) []uint64 {
+		nodes[0].runner.Add(LinkKind{Name: "searching", Orphans: func(*meta.View, []LinkSpec) []Orphan {
 			searches.Add(1)
 			return nil
 		}})

@@ -37,7 +37,7 @@ type Host interface {
 	// MayMove is false while a backup takes its snapshots.
 	MayMove() bool
 	// DeleteOrphans begins to delete those of the queues that this node leads, unless parameters have changed since view.
-	DeleteOrphans(view *meta.View, queues []uint64)
+	DeleteOrphans(view *meta.View, queues []Orphan)
 }
 
 // Apply changes definitions in the name of whoever has asked for it.
@@ -79,8 +79,8 @@ type Runner struct {
 	owners  linkOwners
 
 	// Only passes use these.
-	searchDue bool       // queues may have been orphaned
-	orphans   []uint64   // their IDs
+	searchDue bool // queues may have been orphaned
+	orphans   []Orphan
 	searched  *meta.View // in which they are orphans
 
 	// changed holds, by virtual host, what has changed since the last derive. It is nil until the first kind is added.

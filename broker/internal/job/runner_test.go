@@ -32,7 +32,7 @@ type fakeHost struct {
 }
 
 func (fakeHost) Policies(*meta.View, string) (*policy.Matcher, bool) { return nil, true }
-func (fakeHost) DeleteOrphans(*meta.View, []uint64)                  {}
+func (fakeHost) DeleteOrphans(*meta.View, []Orphan)                  {}
 func (fakeHost) MayMove() bool                                       { return true }
 
 // withLinks runs a test on a fake clock, with a cluster whose nodes run testLinks.
