@@ -270,6 +270,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 	b.release(t)
 	if defs.ChangesAccess(result) {
 		b.access.epoch.Add(1)
+		b.followRights(result)
 	}
 	b.notifyChange(result)
 	return todo

@@ -440,10 +440,17 @@ const importedHash = "imported_definition_hash"
 func (b *Broker) importDefinitions() error {
 	awaitNodes := sync.OnceFunc(b.node.AwaitPlannedNodes)
 	options := ImportOptions{KeepClusterID: b.state.View().InUse()}
+	logins := seed.NewLogins(b.state.View())
 	err := b.definitionsFiles().Each(func(name string, f io.Reader) error {
-		commands, err := b.readDefinitions(f, options, b.log, nil)
+		var file bytes.Buffer
+		commands, err := b.readDefinitions(io.TeeReader(f, &file), options, b.log, nil)
 		if err != nil {
 			return err
+		}
+		commands, deleted := logins.Filter(b.state.View(), file.Bytes(), commands)
+		if len(deleted) > 0 {
+			b.log.Info("definitions: users that were deleted stay deleted, because their entries have not changed",
+				slog.String("file", name), slog.Int("users", len(deleted)), slog.Any("first", deleted[:min(len(deleted), 10)]))
 		}
 		if slices.ContainsFunc(commands, b.createsQueue) {
 			awaitNodes()
@@ -457,6 +464,15 @@ func (b *Broker) importDefinitions() error {
 	})
 	if err != nil {
 		return &DefinitionsError{err}
+	}
+	if b.initial.Definitions == "" { // another node of the cluster may have the file
+		return nil
+	}
+	for _, command := range logins.Record(b.state.View()) {
+		err = b.Apply(command)
+		if err != nil && !errors.Is(err, meta.ErrNotFound) { // another node that starts may have been faster
+			return err
+		}
 	}
 	return nil
 }

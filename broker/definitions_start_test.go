@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -88,6 +89,44 @@ func TestFirst_RefusedDefinitions(t *testing.T) {
 		}
 		stop(t, b)
 	}
+}
+
+func TestDefinitions_AnUnchangedEntryUndoesNoChangeOfALogin(t *testing.T) {
+	t.Parallel()
+	o := Options{DataDir: t.TempDir(), Definitions: "text"}
+	start := func(password, queue string) *Broker {
+		o.DefinitionsText = []byte(`{"vhosts":[{"name":"v"}], "queues":[{"vhost":"v","name":"` + queue + `"}],
+			"users":[{"name":"app","password":"` + password + `","tags":""}, {"name":"leaver","password":"` + password + `","tags":""}],
+			"permissions":[{"user":"app","vhost":"v","configure":"","write":"","read":".*"}, {"user":"leaver","vhost":"v","configure":"","write":"","read":".*"}]}`)
+		return open(t, o)
+	}
+	check := func(b *Broker, want string) {
+		t.Helper()
+		view := b.Definitions()
+		app, _ := view.User("app")
+		_, hasLeaver := view.User("leaver")
+		_, appMay := view.Permission("app", "v")
+		_, leaverMay := view.Permission("leaver", "v")
+		got := fmt.Sprintf("changed %t, leaver %t, permissions %t %t", len(app.Tags) > 0, hasLeaver, appMay, leaverMay)
+		if got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	b := start("first", "q")
+	put(t, b, meta.PutUser{User: meta.User{Name: "app", Tags: []string{"changed"}}})
+	put(t, b, meta.DeleteUser{Name: "leaver"})
+	put(t, b, meta.DeletePermission{User: "app", Vhost: "v"})
+	stop(t, b)
+	b = start("first", "another")
+	check(b, "changed true, leaver false, permissions false false")
+	put(t, b, meta.DeleteVhost{Name: "v"})
+	stop(t, b)
+	b = start("first", "q") // a permission returns with its virtual host
+	check(b, "changed true, leaver false, permissions true false")
+	stop(t, b)
+	b = start("second", "q")
+	check(b, "changed false, leaver true, permissions true true")
+	stop(t, b)
 }
 
 // With SkipUnchanged, a deleted user stays deleted after a restart until the definitions file changes.

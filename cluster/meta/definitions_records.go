@@ -10,6 +10,9 @@ import (
 // broker that name owns. Every release hides a parameter with this prefix from lists and exports.
 const AppliedGlobalPrefix = ImportRecordPrefix + "by_"
 
+// StartLoginsPrefix begins the names of the global parameters that say which logins the definitions of the last start had.
+const StartLoginsPrefix = ImportRecordPrefix + "start_"
+
 // SectionRecords is the section of an archive's definitions that has its ArchivedRecords. An import ignores the section.
 const SectionRecords = "amqpd_records"
 
