@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
@@ -87,7 +88,7 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 	}
 	for _, c := range defs.Flatten(c, r.Unchanged) {
 		d := defs.Describe(c, names)
-		if who == nodeActor && d.Vhost == "" && (meta.IsFindingRecord(d.Object) || meta.IsRestoreRecord(d.Object)) { // a mute and a hold have entries of their own
+		if who == nodeActor && d.Vhost == "" && (meta.IsFindingRecord(d.Object) || strings.HasPrefix(d.Object, meta.ImportRecordPrefix)) { // a mute and a hold have entries of their own
 			continue
 		}
 		b.audit(level, AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail})

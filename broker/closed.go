@@ -245,8 +245,7 @@ func (e *entrance) askAllNodes() string {
 	return ""
 }
 
-// ShutOut reports whether the connection is ending because the cluster was closed, or a restore holds its virtual host. The
-// codec of MQTT asks for it.
+// ShutOut reports whether the connection is ending because the cluster was closed, or a restore holds its virtual host.
 func (c *conn) ShutOut() bool {
 	if s := c.session.Load(); s != nil && c.b.holds.has(s.vhost, "") {
 		return true

@@ -193,6 +193,9 @@ func newConn(b *Broker, nc net.Conn, p protocol.Protocol) *conn {
 // run ends the handshake: from now on the connection works in v on behalf of who.
 func (c *conn) run(v *vhost, who Actor) {
 	c.vhost, c.routes.v, c.who = v, v, who.For(&c.caller)
+	if !c.login.operator && !c.login.user.Outside.Decides() {
+		c.login.revocable.Store(new(c.login.user.Name))
+	}
 	c.caller.begin(time.Now()) // a slow login makes no request late
 	c.channels = make(map[uint16]*channel)
 	c.takeBatch()
@@ -475,6 +478,9 @@ func (c *conn) release() {
 	}
 	clear(c.channels)
 	c.login.timers.stop()
+	if c.login.review != nil {
+		c.login.review.Stop()
+	}
 	c.closeViews()
 	c.b.deleteExclusives(c, c.batch)
 	c.batch.end()

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/broker/auth"
@@ -43,7 +44,10 @@ type login struct {
 
 	allowed      auth.Cache // permissions granted during allowedEpoch
 	allowedEpoch uint64
-	timers       *outsideTimers // nil unless a login backend decides the permissions
+	// revocable is the user's name, once the connection is open and if the cluster's own permissions decide about that user.
+	revocable atomic.Pointer[string]
+	review    *time.Timer    // ends the consumers that have lost their permission; nil until permissions have changed
+	timers    *outsideTimers // nil unless a login backend decides the permissions
 
 	// entered and enteredAs are the virtual host and user whose limits the connection counts toward.
 	// They are unset until it opens. Guarded by registry.mu.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/broker/auth"
 	"amqpd/broker/internal/consume"
 	"amqpd/broker/internal/pace"
 	"amqpd/broker/internal/relaywire"
@@ -38,6 +39,7 @@ type consumer struct {
 	jobs     pace.Jobs // guarded by the queue's mu
 	// retired means that the consumer is about to end, so it gets no more deliveries.
 	retired atomic.Bool
+	right   readRight
 	// unsent holds deliveries that were assigned after the channel or socket had closed. They are
 	// requeued when the consumer leaves. Guarded by the queue's mu.
 	unsent []store.Range
@@ -85,7 +87,7 @@ func (c *consumer) core() *queue.Consumer {
 // Take implements queue.Gate. It reserves one delivery if the output backlog, a pause and the
 // channel-wide prefetch limit allow it. The queue's lock is held.
 func (c *consumer) Take() bool {
-	if c.retired.Load() {
+	if c.retired.Load() || !c.right.holds(c.ch.c, auth.Queue, c.queue.name) {
 		return false
 	}
 	if !c.queue.publishing && (c.chosen >= batchMessages || c.chosen*c.typical >= wire.OutputHigh) {

@@ -78,6 +78,7 @@ func (s *subscriptionChanges) Listen(queue, source, key string) error {
 		n.keys = map[exchange.TapKey]struct{}{}
 	}
 	n.keys[k] = struct{}{}
+	n.tap.source.Store(&tapSource{exchange: source, queue: queue})
 	c.b.addTap(&n.tap, k)
 	c.b.clients.Listen(k)
 	s.listens = true

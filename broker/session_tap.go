@@ -47,6 +47,8 @@ type tap struct {
 	due    atomic.Bool    // a batch or a tapWriter is about to flush out
 	keys   atomic.Int32   // the number of its subscriptions, for statistics
 
+	source atomic.Pointer[tapSource] // set before a client gets its first key
+
 	lagging             bool   // guarded by out.Mu: it has dropped messages, and not caught up since
 	delivered, reported uint64 // guarded by out.Mu; reported is the part that is in the ledgers
 }
@@ -198,7 +200,7 @@ func (p *tap) take(t *batch, run []batchMessage) {
 	f, o := &t.feed, p.out
 	o.Mu.Lock()
 	defer o.Mu.Unlock()
-	if o.Closed() || p.client != nil && p.client.life.ending.Load() {
+	if o.Closed() || (p.client != nil && (p.client.life.ending.Load() || !p.mayRead())) {
 		return
 	}
 	for i := range run {

@@ -80,7 +80,7 @@ func (p *streamPart) rest() {
 // deliverSome delivers up to deliveriesPerTurn messages. It reports whether more may be possible.
 func (p *streamPart) deliverSome() (more bool) {
 	k := p.k
-	if p.member != nil && !p.takeTurn() || p.ref.paused.Load() {
+	if (p.member != nil && !p.takeTurn()) || p.ref.paused.Load() || !p.mayRead() {
 		p.rest()
 		return false
 	}
@@ -271,7 +271,7 @@ func (k *streamConsumer) report(parts []*streamPart) bool {
 	}
 	var available uint64
 	for _, p := range parts {
-		if !p.ended && !p.ref.paused.Load() && (p.member == nil || p.member.MayDeliver(p.turn)) {
+		if !p.ended && !p.ref.paused.Load() && p.mayRead() && (p.member == nil || p.member.MayDeliver(p.turn)) {
 			available += p.streamEnd - min(p.offset, p.streamEnd) + uint64(p.returned)
 		}
 	}

@@ -28,6 +28,7 @@ type streamReader struct {
 	memory int64          // bytes of its consumer, or 0 in the stream protocol
 	cursor streamread.Cursor
 	member *streamread.Member // nil outside a group
+	right  readRight
 
 	deleted  func()                    // called by the connection's reader after the stream's deletion
 	describe func(*StreamConsumerView) // fills in what only the owner knows

@@ -217,7 +217,7 @@ func (k *streamSubscription) work() bool {
 		closed, active, offset, credit := k.closed, k.active, k.offset, k.credit
 		turn := k.turn
 		k.mu.Unlock()
-		if closed || !active || k.ref.paused.Load() || k.member != nil && !k.member.MayDeliver(turn) {
+		if closed || !active || k.ref.paused.Load() || !k.mayRead() || (k.member != nil && !k.member.MayDeliver(turn)) {
 			k.cursor.Close()
 			return !closed
 		}

@@ -59,8 +59,6 @@ func (v *vhost) ifRoom(m *batchMessage, queues []*queueRef, warning string) []*q
 	return nil
 }
 
-var _ protocol.SizeQuota = (*conn)(nil)
-
 func (c *conn) LimitsSize() bool { return c.meter().LimitsSize() }
 
 func (c *conn) Expect(u protocol.Upcoming) { c.metering.meter.Expect(c.forecast(u)) }

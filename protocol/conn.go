@@ -69,6 +69,12 @@ type Conn interface {
 	// have been closed by the time it returns.
 	Admit() error
 
+	// ShutOut reports whether the connection is ending because an operator has closed the cluster, or a restore holds the
+	// virtual host. The client has not failed then.
+	ShutOut() bool
+
+	SizeQuota
+
 	// Flush hands the messages published so far to their queues, so that the codec may reuse memory
 	// of its own that it passed to Channel.Publish.
 	Flush()

@@ -1,6 +1,6 @@
 package protocol
 
-// SizeQuota is a Conn whose virtual host can have a limit on its stored bytes.
+// SizeQuota is the part of a Conn for the limit on its virtual host's stored bytes.
 type SizeQuota interface {
 	// LimitsSize reports whether there is a limit now. The other methods need one.
 	LimitsSize() bool
@@ -21,8 +21,8 @@ type Upcoming struct {
 
 // SizeQuotaOf returns c as a SizeQuota if it has a limit, and otherwise nil.
 func SizeQuotaOf(c Conn) SizeQuota {
-	if q, ok := c.(SizeQuota); ok && q.LimitsSize() {
-		return q
+	if c.LimitsSize() {
+		return c
 	}
 	return nil
 }

@@ -377,7 +377,7 @@ func (c *conn) End() {
 	if c.session.refresh != nil {
 		c.session.refresh.Stop()
 	}
-	if c.isShutOut() { // the client has not failed, and will return when it can
+	if c.broker.ShutOut() { // the client has not failed, and will return when it can
 		c.will, c.session.sentAway = nil, true
 	}
 	steps := []func() error{c.settle}

@@ -33,12 +33,6 @@ func (c *conn) admitWill(w *will) error {
 	return nil
 }
 
-// isShutOut reports whether the connection ends because an operator has closed the whole cluster.
-func (c *conn) isShutOut() bool {
-	b, can := c.broker.(interface{ ShutOut() bool })
-	return can && b.ShutOut()
-}
-
 // sendWill publishes the will, or leaves it to the broker if it has a delay and the session lasts.
 func (c *conn) sendWill() error {
 	w := c.will

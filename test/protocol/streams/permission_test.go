@@ -68,3 +68,16 @@ func TestQuota_RefusesNoSubscription(t *testing.T) {
 	}
 	dial(t, address).subscribeAt("s", "single-active-consumer", "true", "name", "group")
 }
+
+func TestPermission_RevokedReadStopsASubscriptionUntilItReturns(t *testing.T) {
+	n := amqpd.Start(t, listen...)
+	c, load := dial(t, addressOf(t, n, "")), newBatch(10, 100)
+	c.call(create, "s", uint32(0))
+	c.call(declarePublisher, uint8(0), "", "s")
+	c.subscribeAt("s")
+	permit(n, ".*", "^$")
+	c.fill(load, 0, 10, 10) // a delivery in place of a confirm would fail this
+	c.fill(load, 10, 20, 10)
+	permit(n, ".*", ".*")
+	c.read(0, 20)
+}
