@@ -28,6 +28,9 @@ const pieceSize = 64 << 10
 
 var errTooLarge = errors.New("it is larger than 512 MiB, which no broker accepts")
 
+// errOnlyCR is for input that may be the lines of an old Mac file, or one message of a format such as HL7.
+var errOnlyCR = errors.New(`the input has only CR between its lines; convert it with tr '\r' '\n', or use --file to send it as one message`)
+
 // outgoing is a message to publish.
 type outgoing struct {
 	amqp.Publishing
@@ -141,6 +144,8 @@ func readLines(input io.Reader) messageReader {
 			return outgoing{}, fmt.Errorf("cannot read line %d: %w", number, err)
 		case len(line) == 0:
 			return outgoing{}, io.EOF
+		case number == 1 && bytes.Contains(line[:len(line)-1], []byte("\r")):
+			return outgoing{}, errOnlyCR
 		}
 		return persistent(line), nil
 	}

@@ -39,6 +39,14 @@ func TestPublish_ObeysAByteOrderMark(t *testing.T) {
 	n.expectBodies("q", "\xff")
 }
 
+func TestPublish_RefusesInputWithOnlyCRBetweenItsLines(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", nil, "")
+	contains(t, n.run("one\rtwo\r", "publish", "q").errOut, "only CR between its lines")
+	n.publish("MSH\rPID\n", "q")
+	n.expectBodies("q", "MSH\rPID")
+}
+
 func TestPublish_ReadsTheMessagesOfTheHTTPAPI(t *testing.T) {
 	n := startNode(t)
 	n.queueWith("q", nil, "")
