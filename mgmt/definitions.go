@@ -19,7 +19,7 @@ import (
 // exportDefinitions handles GET /api/definitions and /api/definitions/{vhost}. The export is streamed
 // and never held in memory as a whole (management-api §13.1).
 func exportDefinitions(c *call) error {
-	o := meta.ExportOptions{RabbitMQVersion: c.s.broker.RabbitMQVersion()}
+	o := meta.ExportOptions{RabbitMQVersion: c.s.broker.RabbitMQVersion(), DefaultQueueType: c.s.broker.DefaultQueueType("")}
 	if c.has("vhost") {
 		o.PerVhost, o.Vhost = true, c.path("vhost")
 		if _, exists := c.view().Vhost(o.Vhost); !exists {

@@ -29,6 +29,10 @@ type ExportOptions struct {
 	// that name is used.
 	RabbitMQVersion string
 
+	// DefaultQueueType is the node's setting. Unless it is classic, it is exported for the virtual hosts that have no default of
+	// their own, because their applications declare queues without naming that type.
+	DefaultQueueType string
+
 	// Typed gives each queue its type, so that an import does not apply the importing node's default.
 	Typed bool
 	// Retired includes the retired queues, which are of use only together with their messages. They are
@@ -53,6 +57,9 @@ func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 	}
 	x := newExporter(w)
 	x.typed, x.retired = o.Typed, o.Retired
+	if o.DefaultQueueType != policy.Classic.String() {
+		x.defaultType = o.DefaultQueueType
+	}
 	if o.PerVhost {
 		if _, ok := v.vhosts.get(o.Vhost); !ok {
 			return noVhost(o.Vhost)
@@ -71,12 +78,13 @@ func ExportWith(v *View, w io.Writer, o ExportOptions) error {
 // exporter streams one JSON object, with one list item per line. Its memory use does not depend on the
 // size of the state.
 type exporter struct {
-	out     *bufio.Writer
-	json    *json.Encoder
-	comma   bool // the object already has a field
-	typed   bool // ExportOptions.Typed
-	retired bool // ExportOptions.Retired
-	err     error
+	out         *bufio.Writer
+	json        *json.Encoder
+	comma       bool   // the object already has a field
+	typed       bool   // ExportOptions.Typed
+	retired     bool   // ExportOptions.Retired
+	defaultType string // ExportOptions.DefaultQueueType, or "" for classic
+	err         error
 }
 
 func newExporter(w io.Writer) *exporter {
@@ -151,7 +159,7 @@ func (x *exporter) everything(v *View, o ExportOptions) {
 	x.field("product_name", o.Product)
 	x.field("product_version", o.ProductVersion)
 	section(x, sectionUsers, each(v.Users(), exportUser))
-	section(x, sectionVhosts, each(v.Vhosts(), exportVhost))
+	section(x, sectionVhosts, each(v.Vhosts(), x.exportVhost))
 	section(x, sectionPermissions, inAll(v, v.Permissions, exportPermission))
 	section(x, sectionTopicPermissions, inAll(v, v.VhostTopicPermissions, exportTopicPermission))
 	section(x, sectionParameters, inAll(v, v.RuntimeParameters, exportParameter))
@@ -191,7 +199,7 @@ func (x *exporter) objects(v *View, vhosts iter.Seq[string], named bool) {
 			if !included {
 				return nil
 			}
-			return exportQueue(v, q, named, x.typed)
+			return x.exportQueue(v, q, named)
 		})
 	}))
 	section(x, sectionExchanges, flat(vhosts, func(vhost string) iter.Seq[any] {
@@ -250,7 +258,8 @@ func exportUser(u *User) any {
 // exportVhost writes the fields that are set, and repeats them in metadata. RabbitMQ reads the default queue type and the
 // protection only there. An import takes an empty description or list of tags as a change, so only a protected virtual host
 // has those, as in 0.6.0. Limits are exported as parameters.
-func exportVhost(v *Vhost) any {
+func (x *exporter) exportVhost(v *Vhost) any {
+	defaultType := cmp.Or(v.DefaultQueueType, x.defaultType)
 	metadata := map[string]any{}
 	if v.Description != "" || v.Protected {
 		metadata["description"] = v.Description
@@ -258,8 +267,8 @@ func exportVhost(v *Vhost) any {
 	if len(v.Tags) > 0 || v.Protected {
 		metadata["tags"] = append([]string{}, v.Tags...)
 	}
-	if v.DefaultQueueType != "" {
-		metadata["default_queue_type"] = v.DefaultQueueType
+	if defaultType != "" {
+		metadata["default_queue_type"] = defaultType
 	}
 	if v.Protected {
 		metadata[protectedKey] = true
@@ -271,7 +280,7 @@ func exportVhost(v *Vhost) any {
 		DefaultQueueType string         `json:"default_queue_type,omitempty"`
 		Tracing          bool           `json:"tracing,omitempty"`
 		Metadata         map[string]any `json:"metadata"`
-	}{v.Name, v.Description, v.Tags, v.DefaultQueueType, v.Tracing, metadata}
+	}{v.Name, v.Description, v.Tags, defaultType, v.Tracing, metadata}
 }
 
 func exportPermission(p *Permission) any {
@@ -329,11 +338,14 @@ func vhostField(vhost string, named bool) *string {
 	return nil
 }
 
-func exportQueue(v *View, q *Queue, named, typed bool) any {
+func (x *exporter) exportQueue(v *View, q *Queue, named bool) any {
 	// A queue that predates its virtual host's default type is marked as classic. Otherwise an import
 	// would give it the default type.
-	kind := ""
-	if vhost, exists := v.Vhost(q.Vhost); typed || exists && vhost.DefaultQueueType != "" && vhost.DefaultQueueType != q.Kind {
+	kind, defaultType := "", x.defaultType
+	if vhost, exists := v.Vhost(q.Vhost); exists {
+		defaultType = cmp.Or(vhost.DefaultQueueType, defaultType)
+	}
+	if x.typed || (defaultType != "" && defaultType != q.Kind) {
 		if _, declared := q.Arguments.Get(queueTypeArgument); !declared {
 			kind = policy.Classic.String()
 		}

@@ -56,3 +56,24 @@ func TestImportLimitsAsPairs(t *testing.T) {
 		}
 	}
 }
+
+// Applications declare their queues without a type, so the node's default must reach the importing broker.
+func TestExportHasTheDefaultQueueTypeOfTheNode(t *testing.T) {
+	s, imported := New(), New()
+	apply(t, s, PutVhost{Vhost{Name: "/"}})
+	apply(t, s, PutQueue{Queue: Queue{Vhost: "/", Name: "older", Durable: true, Kind: "classic"}})
+	var file strings.Builder
+	if err := ExportWith(s.View(), &file, ExportOptions{DefaultQueueType: "quorum"}); err != nil {
+		t.Fatal(err)
+	}
+	commands, err := Import(strings.NewReader(file.String()), imported)
+	if err != nil {
+		t.Fatal(err)
+	}
+	apply(t, imported, Batch{commands})
+	v, _ := imported.View().Vhost("/")
+	q, _ := imported.View().Queue("/", "older")
+	if v.DefaultQueueType != "quorum" || q.Kind != "classic" {
+		t.Errorf("the default is %q, and the queue is %s", v.DefaultQueueType, q.Kind)
+	}
+}
