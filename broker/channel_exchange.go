@@ -75,14 +75,8 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if ae := policy.CheckExchangeArguments(x.Arguments); ae != nil {
 		return refuse.Argument(id, ae, resource("exchange", c.vhost.name, x.Name))
 	}
-	if v, ok := x.Arguments.Get("alternate-exchange"); ok {
-		alternate, _ := v.Str()
-		if e := c.authorize(id, write, "exchange", alternate); e != nil {
-			return e
-		}
-		if e := c.authorize(id, read, "exchange", x.Name); e != nil {
-			return e
-		}
+	if e := c.mayUseAlternate(x.Name, x.Arguments); e != nil {
+		return e
 	}
 	if err := exchange.Validate(x, c.vhost.name); err != nil {
 		return c.b.typeError(err)
@@ -104,6 +98,20 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 		Vhost: c.vhost.name, Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete,
 		Internal: x.Internal, Arguments: x.Arguments,
 	}}, nil)
+}
+
+// mayUseAlternate checks the permissions that a new exchange needs if its arguments name an alternate exchange.
+func (c *conn) mayUseAlternate(name string, args amqp.Table) *amqp.Error {
+	const id = amqp.MethodExchangeDeclare
+	v, ok := args.Get("alternate-exchange")
+	if !ok {
+		return nil
+	}
+	alternate, _ := v.Str()
+	if e := c.authorize(id, write, "exchange", alternate); e != nil {
+		return e
+	}
+	return c.authorize(id, read, "exchange", name)
 }
 
 // typeError returns the error of a declare for the node's generation. An unknown exchange type closes

@@ -186,7 +186,7 @@ var routes = []route{
 
 	// Topology as code (topology.go, topology_plan.go).
 	{"GET", "/api/topology/export/{vhost}", policies, 0, exportTopology, "A virtual host's objects without defaults and passwords; used by amqpd export; not in RabbitMQ"},
-	{"POST", "/api/topology/plan", policies, jsonIn | largeIn, planTopology, "The changes that make the broker match a file, and their losses; used by amqpd apply; not in RabbitMQ"},
+	{"POST", "/api/topology/plan", anyLogin, jsonIn | largeIn, planTopology, "The changes that make the broker match a file, and their losses; for a policymaker, or with check for monitoring; used by amqpd apply; not in RabbitMQ"},
 	{"PUT", "/api/topology/ownership", policies, jsonIn | largeIn, putOwnership, "Record that a name owns the objects of a file; used by amqpd apply; not in RabbitMQ"},
 
 	// Standbys (standbys.go).

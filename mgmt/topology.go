@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"regexp"
 	"slices"
@@ -11,7 +12,9 @@ import (
 	"amqpd/broker"
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
+	"amqpd/exchange"
 	"amqpd/internal/topology"
+	"amqpd/policy"
 )
 
 // The routes below /api/topology serve amqpd apply and amqpd export. They change no queue, exchange or policy: the command does
@@ -29,6 +32,7 @@ var (
 			{name: "line", kind: "integer", doc: "Its line in the file, for errors"},
 		}},
 		{name: "prune", kind: "boolean", doc: "Plan to delete what the name owns and the file lacks"},
+		{name: "check", kind: "boolean", doc: "The plan will not be carried out, so it needs no right to change the objects"},
 	}
 )
 
@@ -41,17 +45,49 @@ func exportTopology(c *call) error {
 	if err := c.takeTurn(); err != nil {
 		return err
 	}
-	objects, err := vhostObjects(c.view(), v.Name)
+	view := c.view()
+	objects, err := vhostObjects(view, v.Name)
 	if err != nil {
 		return err
 	}
-	return c.item(jsonText(topology.NewExport(objects, c.s.broker.DefaultQueueType(v.Name))))
+	return c.item(jsonText(topology.NewExport(objects, c.s.broker.DefaultQueueType(v.Name), func(o topology.Object) bool {
+		return c.hasNoEffect(view, o)
+	})))
+}
+
+// hasNoEffect reports whether an object of the broker does nothing. An import stores such objects, but a plan refuses them.
+func (c *call) hasNoEffect(view *meta.View, o topology.Object) bool {
+	switch o.Section {
+	case topology.Exchanges:
+		return !c.s.broker.KnownExchangeType(o.Text("type"))
+	case topology.Bindings:
+		return matchesNothing(view, o)
+	case topology.Policies:
+		return len(o.Table("definition")) == 0 || policy.CheckPattern(o.Text("pattern")) != nil
+	case topology.Parameters:
+		_, isKnown := components[o.Text("component")]
+		return !isKnown
+	}
+	return false
+}
+
+// matchesNothing reports whether a binding has the key null, although its exchange routes by key.
+func matchesNothing(view *meta.View, binding topology.Object) bool {
+	x, exists := view.Exchange(binding.Vhost(), binding.Text("source"))
+	if !exists || binding.Fields["routing_key"] != nil {
+		return false
+	}
+	routing, _ := exchange.Exchange{Type: x.Type, Arguments: x.Arguments}.RoutesAs() // an unknown type has no name
+	return routing.Name == exchange.Direct || routing.Name == exchange.Topic
 }
 
 // putOwnership handles PUT /api/topology/ownership.
 func putOwnership(c *call) error {
 	a, err := c.application()
 	if err != nil {
+		return err
+	}
+	if err := a.checkRights(); err != nil {
 		return err
 	}
 	records, homes := topology.Records(&a.Request, &a.broker), a.vhosts
@@ -69,7 +105,7 @@ func putOwnership(c *call) error {
 	return c.noContent()
 }
 
-// application is a request of amqpd apply that the caller may make, with the part of the broker that it concerns.
+// application is a request of amqpd apply, with the part of the broker that it concerns.
 type application struct {
 	topology.Request
 	c        *call
@@ -78,9 +114,10 @@ type application struct {
 	vhosts   []string // those that the request concerns, and that exist
 	isGlobal bool     // the request also concerns users and the other objects of the whole broker
 	agents   map[string]*broker.Agent
+	granted  map[string]bool // the virtual hosts in which the file gives an administrator the first permission
 }
 
-// application reads the request's body, and checks the caller's rights.
+// application reads the request's body, and the virtual hosts that it concerns, which the caller must have access to.
 func (c *call) application() (*application, error) {
 	text, err := c.readAll()
 	if err != nil {
@@ -102,10 +139,12 @@ func (c *call) application() (*application, error) {
 	if err := topology.Check(a.Objects); err != nil {
 		return nil, badRequest("%v", err)
 	}
-	if err := a.readBroker(); err != nil {
-		return nil, err
+	for _, o := range a.Objects {
+		if a.Vhost != "" && o.Home() != a.Vhost {
+			return nil, badRequest("%v", o.Errorf("it is outside the virtual host %s", a.Vhost))
+		}
 	}
-	return a, a.checkRights()
+	return a, a.readBroker()
 }
 
 // readBroker finds the virtual hosts that the request concerns, and reads their objects and records.
@@ -158,6 +197,11 @@ func (a *application) readGlobal() error {
 		return err
 	}
 	a.broker.Objects = slices.DeleteFunc(topology.FromExport(export, ""), func(o topology.Object) bool { return o.Home() != "" })
+	for _, o := range a.broker.Objects {
+		if o.Section == topology.Vhosts { // the node's setting is the default of a virtual host that has none
+			o.Fields["default_queue_type"] = cmp.Or(a.c.s.broker.DefaultQueueType(o.Name()), policy.Classic.String())
+		}
+	}
 	for name, value := range meta.FindingRecords[string](a.view, meta.AppliedGlobalPrefix) {
 		a.recordOf(name).Add([]byte(jsonText(value)))
 	}
@@ -218,22 +262,20 @@ func bindingObject(b *meta.Binding) topology.Object {
 // condition keeps apart the teams that share a virtual host. Without it, one team could add objects to the record of another,
 // and have them pruned with that team's permissions.
 func (a *application) checkRights() error {
-	granted := map[string]bool{} // an administrator's own permissions may come with the file
+	a.granted = map[string]bool{}
 	for _, o := range a.Objects {
 		if o.Section == topology.Permissions && o.Text("user") == a.c.user.Name && a.c.isAdministrator() {
-			granted[o.Vhost()] = true
+			_, hasPermission := a.view.Permission(a.c.user.Name, o.Vhost()) // the change of that permission comes last
+			a.granted[o.Vhost()] = !hasPermission
 		}
 	}
 	for _, o := range a.Objects {
-		if a.Vhost != "" && o.Home() != a.Vhost {
-			return badRequest("%v", o.Errorf("it is outside the virtual host %s", a.Vhost))
-		}
-		if err := a.mayChange(o); err != nil && !granted[o.Home()] {
+		if err := a.mayChange(o); err != nil && !a.granted[o.Home()] {
 			return badRequest("%v", o.Errorf("%s", reasonOf(err)))
 		}
 	}
 	for _, o := range a.broker.Objects {
-		if a.broker.Owned.Has(o) && !granted[o.Home()] && a.mayChange(o) != nil {
+		if a.broker.Owned.Has(o) && !a.granted[o.Home()] && a.mayChange(o) != nil {
 			return badRequest("the name %q owns objects that the user %q may not change; choose another name", a.Name, a.c.user.Name)
 		}
 	}

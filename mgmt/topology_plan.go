@@ -2,10 +2,11 @@ package mgmt
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
+	"maps"
 	"strings"
 
 	"amqpd/amqp"
@@ -13,33 +14,80 @@ import (
 	"amqpd/cluster/meta"
 	"amqpd/federation"
 	"amqpd/internal/importplan"
-	"amqpd/internal/terminal"
 	"amqpd/internal/topology"
-	"amqpd/mgmt/internal/preview"
 	"amqpd/policy"
 )
 
 // planTopology handles POST /api/topology/plan. It tries the whole plan on a scratch copy of the definitions, so that an invalid
 // object is refused before the first change, and so that the preview judges additions and deletions together.
 func planTopology(c *call) error {
+	mayPlan := accessTable[policies].allows(c)
+	if !mayPlan && !c.isMonitor() {
+		return unauthorised(accessTable[policies].text)
+	}
 	a, err := c.application()
 	if err != nil {
 		return err
 	}
-	plan, err := topology.Make(&a.Request, &a.broker)
+	switch {
+	case a.Check:
+		err = a.checkVisible()
+	case mayPlan:
+		err = a.checkRights()
+	default:
+		err = unauthorised(accessTable[policies].text)
+	}
 	if err != nil {
-		return badRequest("%v", err)
-	}
-	t := &planTrial{application: a, plan: plan, counts: c.presentCounts(), bindings: map[string]map[string]*meta.Binding{}}
-	if err := t.translate(); err != nil {
-		return badRequest("%v", err)
-	}
-	if err := t.preview(); err != nil {
 		return err
 	}
-	t.warnOfDeletions()
-	t.noteChangedArguments()
+	if !mayPlan {
+		topology.BlankPasswords(a.Objects)
+		topology.BlankPasswords(a.broker.Objects)
+	}
+	plan, err := a.makePlan()
+	if err != nil {
+		return err
+	}
+	if !mayPlan {
+		plan.HideParameters()
+	}
 	return c.item(jsonText(plan))
+}
+
+// checkVisible fails if the file has an object that the caller may not read.
+func (a *application) checkVisible() error {
+	for _, o := range a.Objects {
+		if o.IsGlobal() && !a.c.isAdministrator() {
+			return badRequest("%v", o.Errorf("only an administrator may read that; check one virtual host at a time"))
+		}
+	}
+	return nil
+}
+
+func (a *application) makePlan() (*topology.Plan, error) {
+	plan, err := topology.Make(&a.Request, &a.broker)
+	if err != nil {
+		return nil, badRequest("%v", err)
+	}
+	t := &planTrial{application: a, plan: plan, counts: a.c.presentCounts(), bindings: map[string]map[string]*meta.Binding{}}
+	if err := t.translate(); err != nil {
+		return nil, badRequest("%v", err)
+	}
+	trial, err := t.c.try(meta.Merge{Commands: t.commands})
+	if err != nil {
+		return nil, err
+	}
+	if err := t.rehearse(trial); err != nil {
+		return nil, badRequest("%v", err)
+	}
+	if err := t.preview(trial); err != nil {
+		return nil, err
+	}
+	t.warnOfDeletions()
+	t.warnOfLastBindings(trial.After)
+	t.noteChangedArguments()
+	t.findOverrides(trial)
+	return plan, nil
 }
 
 // planTrial has the state of one call of planTopology.
@@ -53,39 +101,57 @@ type planTrial struct {
 	stops    []stop
 }
 
-// stop is a state on the way, in which queues have other settings than before.
-type stop struct {
-	commands int // how many lead to it
-	after    topology.Object
+// yield lets the other costly requests take their turns, because a plan for a large file can take seconds.
+func (t *planTrial) yield() error {
+	t.c.endTurn()
+	return t.c.takeTurn()
 }
 
 // translate converts the plan's steps to commands, and fails for an invalid object.
-func (t *planTrial) translate() (err error) {
+func (t *planTrial) translate() error {
 	var declared []topology.Object
 	for _, s := range t.plan.Steps {
 		if isDeclaration(s) {
 			declared = append(declared, s.Object)
 		}
+		// A run replaces the limits of a virtual host before it declares a queue, so the old limits must not refuse any.
+		if s.Action == topology.Change && s.Text("component") == meta.ComponentVhostLimits {
+			t.commands = append(t.commands, meta.DeleteVhostLimit{Vhost: s.Vhost()})
+		}
 	}
-	if t.commands, err = t.importCommands(declared); err != nil {
+	declarations, err := t.importCommands(t.view.After(meta.Merge{Commands: t.commands}), declared)
+	if err != nil {
 		return err
 	}
+	t.commands = append(t.commands, declarations...)
+	var patches []topology.Step
 	for i, s := range t.plan.Steps {
 		if isDeclaration(s) {
 			continue
+		}
+		if err := t.yield(); err != nil {
+			return err
 		}
 		commands, err := t.commandsOf(s)
 		if invalid := (*policy.InvalidError)(nil); errors.As(err, &invalid) {
 			return s.Errorf("%s", strings.Join(invalid.Faults, "; "))
 		}
-		if err != nil {
+		if err != nil && t.Check && isPatch(s) { // the queue differs from the file, whether or not a run could change it
+			t.plan.Notes = append(t.plan.Notes, s.Errorf("%s.", reasonOf(err)).Error())
+		} else if err != nil {
 			return s.Errorf("%s", reasonOf(err))
 		}
 		t.commands = append(t.commands, commands...)
+		if s.IsPolicy() {
+			t.stops = append(t.stops, stop{len(t.commands), []topology.Step{s}})
+		}
+		if !isPatch(s) {
+			continue
+		}
 		// The arguments of one queue do not affect another, so one stop after the last such change stands for all.
-		isLastPatch := isPatch(s) && (i+1 == len(t.plan.Steps) || !isPatch(t.plan.Steps[i+1]))
-		if s.IsPolicy() || isLastPatch {
-			t.stops = append(t.stops, stop{len(t.commands), s.Object})
+		patches = append(patches, s)
+		if i+1 == len(t.plan.Steps) || !isPatch(t.plan.Steps[i+1]) {
+			t.stops = append(t.stops, stop{len(t.commands), patches})
 		}
 	}
 	return nil
@@ -95,16 +161,20 @@ func isPatch(s topology.Step) bool {
 	return s.Section == topology.Queues && s.Action == topology.Change
 }
 
-// isDeclaration reports whether an import would check and make a step as the object's own route does.
+// isDeclaration reports whether a step is tried as a part of an import.
 func isDeclaration(s topology.Step) bool {
 	return s.Action != topology.Delete && !isPatch(s) && s.Section != topology.Policies && s.Section != topology.Parameters
 }
 
 // importCommands returns the commands that declare objects. Unlike an import, it refuses what would have no effect.
-func (t *planTrial) importCommands(objects []topology.Object) ([]meta.Command, error) {
+func (t *planTrial) importCommands(view *meta.View, objects []topology.Object) ([]meta.Command, error) {
 	sources, file := map[string][]topology.Object{}, map[string][]topology.Table{}
-	for _, o := range objects {
-		sources[o.Section], file[o.Section] = append(sources[o.Section], o), append(file[o.Section], o.Fields)
+	defaultTypes := map[string]string{}
+	for _, o := range objects { // virtual hosts come first
+		if o.Section == topology.Vhosts {
+			defaultTypes[o.Name()] = o.Text("default_queue_type")
+		}
+		sources[o.Section], file[o.Section] = append(sources[o.Section], o), append(file[o.Section], t.declarationOf(o, defaultTypes))
 		if o.Section == topology.Exchanges && !t.c.s.broker.KnownExchangeType(o.Text("type")) {
 			return nil, o.Errorf("there is no exchange type %q", o.Text("type"))
 		}
@@ -114,14 +184,24 @@ func (t *planTrial) importCommands(objects []topology.Object) ([]meta.Command, e
 		return nil, err
 	}
 	var idle error
-	commands, err := meta.ImportWith(bytes.NewReader(text), t.view, meta.ImportOptions{
-		Home: t.c.s.broker.ID(), DefaultQueueType: t.c.s.broker.DefaultQueueType(""), HashPassword: t.c.s.broker.HashPassword,
+	commands, err := meta.ImportWith(bytes.NewReader(text), view, meta.ImportOptions{
+		Home: t.c.s.broker.ID(), HashPassword: t.c.s.broker.HashPassword,
 		WithoutEffect: func(object, why string) { idle = fmt.Errorf("%s: %s", object, why) },
 	})
 	if at := (*meta.ImportError)(nil); errors.As(err, &at) && at.Index >= 0 {
 		return nil, sources[at.Section][at.Index].Errorf("%w", at.Err)
 	}
 	return commands, errors.Join(err, idle)
+}
+
+// declarationOf returns an object as an item of an import. A queue gets its default type here, because an import makes a classic
+// queue where the arguments do not suit that type, whereas a declaration fails. defaultTypes has those that the file sets.
+func (t *planTrial) declarationOf(o topology.Object, defaultTypes map[string]string) topology.Table {
+	if o.Section == topology.Queues && o.Text("type") == "" && o.Fields["durable"] == true && o.Fields["auto_delete"] == false {
+		o.Fields = maps.Clone(o.Fields)
+		o.Fields["type"] = cmp.Or(defaultTypes[o.Vhost()], t.c.s.broker.DefaultQueueType(o.Vhost()))
+	}
+	return o.Declaration()
 }
 
 // commandsOf returns the commands for a step that is no declaration, as far as they can affect queues and exchanges.
@@ -133,7 +213,10 @@ func (t *planTrial) commandsOf(s topology.Step) ([]meta.Command, error) {
 		return t.patch(s)
 	case s.Section == topology.Policies:
 		p, err := policy.DecodePolicy(s.Vhost(), s.Name(), s.Fields, false)
-		return []meta.Command{meta.PutPolicy{Policy: p}}, err
+		if err != nil {
+			return nil, err
+		}
+		return []meta.Command{meta.PutPolicy{Policy: p}}, t.c.checkPatternCost(p.Vhost, p.Pattern)
 	}
 	component, known := components[s.Text("component")]
 	if !known {
@@ -147,7 +230,10 @@ func (t *planTrial) commandsOf(s topology.Step) ([]meta.Command, error) {
 }
 
 func (t *planTrial) patch(s topology.Step) ([]meta.Command, error) {
-	agent, err := t.agent(s.Vhost())
+	agent, err := t.checkingAgent(s.Vhost())
+	if agent == nil && err == nil {
+		agent, err = t.c.s.broker.As(broker.Actor{Operator: true}, s.Vhost()) // it only tries the change
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -191,104 +277,6 @@ func (t *planTrial) deletion(o topology.Object) []meta.Command {
 		return []meta.Command{meta.Unbind{Binding: *b}}
 	}
 	return nil
-}
-
-// preview adds the losses of the final state to the plan. The command makes one change after the other, so a length limit
-// that applies only for a moment also drops messages. The plan gets the first such loss too.
-func (t *planTrial) preview() error {
-	if len(t.commands) == 0 {
-		return nil
-	}
-	trial, err := t.c.try(meta.Merge{Commands: t.commands})
-	if err != nil {
-		return err
-	}
-	final := t.previewOf(trial, t.plan.Count(topology.Delete) > 0)
-	t.plan.Warnings, t.plan.Discards = final.Warnings(), final.Endangers()
-	for _, note := range final.Notes() {
-		t.plan.Notes = append(t.plan.Notes, note.Text)
-	}
-	if len(t.stops) < 2 || !t.holdsMessages() {
-		return nil
-	}
-	for _, s := range t.stops[:len(t.stops)-1] {
-		if t.c.r.Context().Err() != nil {
-			return errClientLeft
-		}
-		trial, err := t.c.try(meta.Merge{Commands: t.commands[:s.commands]})
-		if err != nil {
-			return err
-		}
-		for _, warning := range t.previewOf(trial, false).DropWarnings() {
-			if !slices.Contains(t.plan.Warnings, warning) {
-				t.discards("After the change of the %s, and before the changes that follow: %s", s.after, warning)
-				return nil
-			}
-		}
-	}
-	return nil
-}
-
-func (t *planTrial) previewOf(trial *broker.Trial, deletes bool) *preview.Preview {
-	return preview.Of(preview.Change{Trial: trial, Vhosts: t.vhosts, Deletes: deletes, Counts: t.counts})
-}
-
-// holdsMessages reports whether any queue that the request concerns may have messages.
-func (t *planTrial) holdsMessages() bool {
-	for _, vhost := range t.vhosts {
-		for q := range t.view.Queues(vhost) {
-			if n, known := t.counts(q); !known || heldBy(n) > 0 {
-				return true
-			}
-		}
-	}
-	return false
-}
-
-func heldBy(n broker.QueueCounts) int {
-	return n.Ready + n.Unacked + n.Delayed + n.Prepared + n.Letters
-}
-
-func (t *planTrial) discards(format string, args ...any) {
-	t.plan.Warnings, t.plan.Discards = append(t.plan.Warnings, fmt.Sprintf(format, args...)), true
-}
-
-// warnOfDeletions marks the steps that delete a queue or an exchange together with what it holds.
-func (t *planTrial) warnOfDeletions() {
-	for i := range t.plan.Steps {
-		s := &t.plan.Steps[i]
-		if s.Action != topology.Delete {
-			continue
-		}
-		if held := t.contentsOf(s.Object); held != "" {
-			s.Discards = true
-			t.discards("The %s will be deleted with %s.", s.Object, held)
-		}
-	}
-}
-
-// contentsOf says what would go with a deleted object, or returns "" if the broker can prove that nothing would.
-func (t *planTrial) contentsOf(o topology.Object) string {
-	if o.Section == topology.Exchanges && o.Text("type") == "x-delayed-message" {
-		return "any messages that wait in it"
-	}
-	q, exists := t.view.Queue(o.Vhost(), o.Name())
-	if o.Section != topology.Queues || !exists {
-		return ""
-	}
-	n, known := t.counts(q)
-	messages := terminal.Counted(int64(heldBy(n)), "message")
-	switch {
-	case !known:
-		return "all its messages, whose number is not known now"
-	case q.Kind == policy.Stream.String(): // the broker cannot delete a stream on the condition that it is empty
-		return messages + " and its stored offsets"
-	case n.Consumers > 0:
-		return messages + " and " + terminal.Counted(int64(n.Consumers), "consumer")
-	case heldBy(n) > 0:
-		return messages
-	}
-	return ""
 }
 
 // noteChangedArguments tells the user that applications can no longer declare a changed queue as they used to.

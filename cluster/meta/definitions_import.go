@@ -2,6 +2,7 @@ package meta
 
 import (
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -93,7 +94,8 @@ func ImportWith(r io.Reader, current *View, o ImportOptions) ([]Command, error) 
 	if err != nil {
 		return nil, err
 	}
-	im := &importer{options: o, trial: begin(current), defaultHash: defaultHash(file["rabbit_version"])}
+	im := &importer{options: o, trial: begin(current)}
+	_ = json.Unmarshal(file["rabbit_version"], &im.version) // a file need not name its version
 	if o.Passwords != nil {
 		o.Passwords(bytes.Count(file[sectionUsers], []byte(`"password"`)))
 	}
@@ -146,10 +148,10 @@ var importOrder = [...]struct {
 // that Apply would refuse is thus found before any change is made, and is reported with its location
 // in the file.
 type importer struct {
-	options     ImportOptions
-	trial       *txn
-	commands    []Command
-	defaultHash string // hashing algorithm for users that specify none
+	options  ImportOptions
+	trial    *txn
+	commands []Command
+	version  string // the file's rabbit_version, or ""
 }
 
 func (im *importer) section(name string, text json.RawMessage, read func(*importer, *item) []Command) error {
@@ -223,15 +225,16 @@ func (im *importer) try(c Command) error {
 	return err
 }
 
-// defaultHash returns the hashing algorithm that the file's version implies for users that specify
-// none. RabbitMQ before 3.6 supported only MD5 (management-api §12).
-func defaultHash(rabbitVersion json.RawMessage) string {
-	var version string
-	if json.Unmarshal(rabbitVersion, &version) != nil {
-		return HashSHA256
-	}
+// saltedMD5 is the size in bytes of a password hash from RabbitMQ before 3.6.
+const saltedMD5 = 4 + 16
+
+// ImpliedHashing returns the algorithm of a password hash for which a file names none. RabbitMQ before 3.6 had only MD5
+// (management-api §12), and people copy such hashes into newer files.
+func ImpliedHashing(rabbitVersion, hash string) string {
 	var major, minor int
-	if n, _ := fmt.Sscanf(version, "%d.%d", &major, &minor); n == 2 && major == 3 && minor <= 5 {
+	n, _ := fmt.Sscanf(rabbitVersion, "%d.%d", &major, &minor)
+	decoded, _ := base64.StdEncoding.DecodeString(hash) // an invalid hash is refused elsewhere
+	if len(decoded) == saltedMD5 || (n == 2 && major == 3 && minor <= 5) {
 		return HashMD5
 	}
 	return HashSHA256

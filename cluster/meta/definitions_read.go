@@ -18,7 +18,7 @@ import (
 func (im *importer) user(it *item) []Command {
 	u := User{Name: it.ownName()}
 	it.object = fmt.Sprintf("user '%s'", u.Name)
-	u.HashingAlgorithm = it.textOr("hashing_algorithm", im.defaultHash)
+	u.HashingAlgorithm = it.textOr("hashing_algorithm", ImpliedHashing(im.version, it.textOr("password_hash", "")))
 	u.PasswordHash = im.passwordHash(it, &u)
 	u.Tags = it.tags("tags")
 	commands := []Command{PutUser{u}}
@@ -27,9 +27,6 @@ func (im *importer) user(it *item) []Command {
 	}
 	return commands
 }
-
-// saltedMD5 is the size in bytes of a password hash from RabbitMQ before 3.6.
-const saltedMD5 = 4 + 16
 
 // passwordHash reads password_hash, or hashes password. A user with neither cannot log in with a
 // password.
@@ -56,12 +53,8 @@ func (im *importer) passwordHash(it *item, u *User) string {
 		return hash
 	case it.has("password_hash"):
 		hash := it.text("password_hash")
-		decoded, err := base64.StdEncoding.DecodeString(hash)
-		if err != nil {
+		if _, err := base64.StdEncoding.DecodeString(hash); err != nil {
 			it.fail("password_hash", errors.New("not base64"))
-		}
-		if len(decoded) == saltedMD5 && !it.has("hashing_algorithm") { // regardless of the version that the file claims
-			u.HashingAlgorithm = HashMD5
 		}
 		return hash
 	}
@@ -277,16 +270,17 @@ func (im *importer) queue(it *item) []Command {
 	if q.Retired() {
 		q.Arguments = q.Arguments.With(owedArgument, amqp.Long(AllOwed))
 	}
-	if kind := it.textOr("type", ""); kind != "" && kind != policy.Classic.String() { // 3.13 and later
-		if _, ok := q.Arguments.Get(queueTypeArgument); !ok {
-			q.Arguments = q.Arguments.With(queueTypeArgument, amqp.LongStr(kind))
-		}
-	}
-	if _, typed := q.Arguments.Get(queueTypeArgument); !typed && !it.has("type") {
+	// RabbitMQ ignores the field type, so applications declare such a queue without that type. An export of amqpd has the field
+	// only to say that a classic queue is older than the default type.
+	stated := it.textOr("type", "")
+	if _, typed := q.Arguments.Get(queueTypeArgument); !typed && stated != policy.Classic.String() {
 		im.applyDefaultType(&q)
 	}
 	if it.err == nil {
 		im.checkKind(it, &q)
+	}
+	if it.err == nil && stated != "" && stated != q.Kind {
+		im.withoutEffect(it, "the field type; the queue is a %s queue, because only the argument x-queue-type chooses a type", q.Kind)
 	}
 	return []Command{PutQueue{Queue: q}}
 }

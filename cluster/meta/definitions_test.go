@@ -195,9 +195,9 @@ func TestImportFaults(t *testing.T) {
 			`definitions: queues[0], queue 'q' in vhost '/', field "arguments": invalid arg 'x-message-ttl' for the resource: {value_negative,-1}`},
 		{queue(`"auto_delete":false,"durable":true,"arguments":{"x-queue-type":"fast"}`),
 			`definitions: queues[0], queue 'q' in vhost '/', field "arguments": invalid arg 'x-queue-type' for the resource: "unsupported queue type 'fast'"`},
-		{queue(`"auto_delete":true,"durable":true,"type":"quorum"`),
+		{queue(`"auto_delete":true,"durable":true,"arguments":{"x-queue-type":"quorum"}`),
 			`definitions: queues[0], queue 'q' in vhost '/', field "auto_delete": invalid property 'auto-delete' for queue 'q' in vhost '/'`},
-		{queue(`"auto_delete":false,"durable":false,"type":"stream"`),
+		{queue(`"auto_delete":false,"durable":false,"arguments":{"x-queue-type":"stream"}`),
 			`definitions: queues[0], queue 'q' in vhost '/', field "durable": invalid property 'non-durable' for queue 'q' in vhost '/'`},
 		{inVhost("exchanges", `{"name":"x","vhost":"/","type":"fanout","durable":true,"auto_delete":false,"arguments":{"alternate-exchange":5}}`),
 			`definitions: exchanges[0], exchange 'x' in vhost '/', field "arguments": invalid type 'long' for arg 'alternate-exchange' in the resource`},
@@ -257,7 +257,7 @@ func TestImportForms(t *testing.T) {
 		{"vhost with both", `{"vhosts":[{"name":"v","description":"new","metadata":{"description":"old","tags":[]},"default_queue_type":"undefined","limits":[]}]}`,
 			vhost, "new  "},
 		{"queue type beside the arguments", inVhost("queues", `{"name":"q","vhost":"/","durable":"true","auto_delete":"false","type":"quorum","arguments":[]}`),
-			queue, `quorum {"x-queue-type":"quorum"}`},
+			queue, `classic {}`},
 		{"queue type classic", inVhost("queues", `{"name":"q","vhost":"/","durable":true,"auto_delete":false,"type":"classic"}`),
 			queue, `classic {}`},
 		{"null in an argument", inVhost("queues", `{"name":"q","vhost":"/","durable":true,"auto_delete":false,"arguments":{"a":null}}`),
@@ -312,7 +312,7 @@ func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 // With LeaveOut, invalid items are skipped, along with the items that depend on them.
 func TestImportLeavesOut(t *testing.T) {
 	const text = `{"vhosts":[{"name":"/"},5],
-		"queues":[{"name":"a","vhost":"/"},{"name":"b","vhost":"/","type":"stream"},{"name":"c","vhost":"/"}],
+		"queues":[{"name":"a","vhost":"/"},{"name":"b","vhost":"/","arguments":{"x-queue-type":"stream"}},{"name":"c","vhost":"/"}],
 		"bindings":[{"source":"amq.topic","vhost":"/","destination":"b","routing_key":"#"},{"source":"amq.topic","vhost":"/","destination":"c"}]}`
 	var left []string
 	s := New()

@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/exitcode"
 	"amqpd/internal/nodeclient"
+	"amqpd/internal/operation"
 	"amqpd/internal/terminal"
 	"amqpd/internal/topology"
 )
@@ -29,6 +31,7 @@ func applyCommand() *cobra.Command {
 		Short: "Make queues, exchanges, bindings and policies match a file",
 		Long: `Make the broker match a file of definitions in YAML or JSON, or standard input if FILE is -.
 The command prints its plan, and asks before it deletes or loses anything. Queues change in place.
+Any value can have ${NAME} or ${NAME:-default}, which stand for environment variables.
 The broker remembers what was applied under each --name, and --prune deletes nothing else.
 "amqpd export" prints a file to begin with, and "amqpd help topology" is the guide.`,
 		Example: `  amqpd apply shop.yaml --name shop --dry-run           # only print the plan
@@ -38,10 +41,22 @@ The broker remembers what was applied under each --name, and --prune deletes not
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&o.name, "name", "", "the `name` that owns the file's objects; use the same in every run (required)")
-	flags.BoolVar(&o.check, "check", false, "change nothing, and exit with 1 if a run with the same flags would")
+	flags.BoolVar(&o.check, "check", false, "change nothing; exit with 1 if the broker differs from the file, and with 69 if it cannot be asked")
 	flags.BoolVar(&o.prune, "prune", false, "delete what was applied under this name and is no longer in the file")
-	flags.BoolVar(&o.discard, "discard", false, "allow the loss of messages that queues hold, and of a deleted queue's consumers")
-	return newCommand(o.addFlags(cmd), o.apply)
+	flags.BoolVar(&o.discard, "discard", false, "allow the loss of messages, of a deleted queue's consumers, and of a queue's last binding")
+	return newCommand(o.addFlags(cmd), o.run)
+}
+
+// errDrift is the result of a check that has found a difference.
+var errDrift = errors.New("the broker differs from the file")
+
+// run gives a check that could not be made its own exit code, so that a pipeline does not take an outage for drift.
+func (o *applyOptions) run(c *call, args []string) error {
+	err := o.apply(c, args)
+	if err == nil || !o.check || errors.Is(err, errDrift) || exitcode.IsUsage(err) {
+		return err
+	}
+	return operation.Fail(operation.ExitUnavailable, "%v", c.finalError(err))
 }
 
 func (o *applyOptions) apply(c *call, args []string) error {
@@ -59,7 +74,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if err != nil {
 		return usageError("%s: %v", args[0], err)
 	}
-	request.Prune = o.prune
+	request.Prune, request.Check = o.prune, o.check
 	scope := "virtual hosts of the file"
 	if names := request.Vhosts(); len(names) == 1 {
 		c.vhost, scope = names[0], "virtual host "+names[0]
@@ -113,7 +128,7 @@ func (c *call) readTopology(name string) (*topology.File, error) {
 	if err != nil {
 		return nil, usageError("%v", err)
 	}
-	file, err := topology.Read(content, os.LookupEnv)
+	file, err := topology.Read(content, os.Getenv)
 	if err != nil {
 		return nil, usageError("%s: %v", name, err)
 	}
@@ -139,6 +154,9 @@ func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []
 	for _, note := range notes {
 		shown.effects = append(shown.effects, "Note: "+note)
 	}
+	for _, conflict := range p.Conflicts {
+		shown.effects = append(shown.effects, "! "+conflict)
+	}
 	steps, unpruned := []object{}, []string{}
 	for _, s := range p.Steps {
 		steps = append(steps, object{"action": s.Action, "vhost": s.Home(), "object": s.String(), "details": append([]string{}, s.Details()...)})
@@ -159,6 +177,7 @@ func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []
 	}
 	shown.preview = object{
 		"steps": steps, "unpruned": unpruned, "notes": notes, "warnings": append([]string{}, p.Warnings...), "needs_discard": p.Discards,
+		"conflicts": append([]string{}, p.Conflicts...),
 	}
 	return shown
 }
@@ -167,18 +186,19 @@ func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []
 func (o *applyOptions) decide(c *call, p *topology.Plan, shown plan) (bool, error) {
 	switch {
 	case o.check || o.dryRun:
-		if len(p.Steps) == 0 {
+		differences := len(p.Steps) + len(p.Conflicts)
+		if differences == 0 {
 			shown.effects = append(shown.effects, "Nothing to change.")
 		}
 		_, err := c.confirm(consent{dryRun: true}, shown)
-		if err == nil && o.check && len(p.Steps) > 0 {
-			err = errors.New("the broker differs from the file in " + terminal.Counted(int64(len(p.Steps)), "object"))
+		if err == nil && o.check && differences > 0 {
+			err = fmt.Errorf("%w in %s", errDrift, terminal.Counted(int64(differences), "object"))
 		}
 		return false, err
 	case p.Discards && !o.discard:
 		shown.hints = nil
 		_, _ = c.confirm(consent{yes: true}, shown) // only prints
-		return false, fmt.Errorf("nothing was changed, because messages or consumers could be lost; empty those queues first, or add --discard %s", c.where)
+		return false, fmt.Errorf("nothing was changed, because messages or consumers could be lost; see the warnings, and add --discard to allow that %s", c.where)
 	}
 	return c.confirm(o.consent, shown)
 }

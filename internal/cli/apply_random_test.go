@@ -231,7 +231,7 @@ func TestApply_RandomFilesUnderTwoNames(t *testing.T) {
 		}
 		maps.Copy(applied[name], names)
 		latest[name] = names
-		team.applies(file, name, append(flags, "--check")...)
+		contains(t, team.apply(file, name, append(flags, "--check")...).out, `"steps": []`) // the other name's policy may be a conflict
 		team.applies(file, name, flags...)
 		if again := differences(after, n.objects()); len(again) > 0 {
 			t.Fatalf("round %d: a second run has changed %v", round, again)
@@ -266,13 +266,13 @@ func TestApply_AnInterruptedRunIsRepeated(t *testing.T) {
 	for round := range 60 {
 		file, names := randomTopology(r)
 		left.Store(1 + r.Int64N(25))
-		if strings.Contains(doomed.apply(file, "a", "--prune", "--yes").errOut, "stopped after") {
+		if strings.Contains(doomed.apply(file, "a", "--prune", "--yes", "--discard").errOut, "stopped after") {
 			interrupted++
 		}
 		if round%2 == 0 { // the file changes before the next run, which must still find what the interrupted run has created
 			file, names = randomTopology(r)
 		}
-		n.applies(file, "a", "--prune", "--yes")
+		n.applies(file, "a", "--prune", "--yes", "--discard")
 		n.applies(file, "a", "--prune", "--check")
 		if has, want := slices.Sorted(maps.Keys(n.objects())), slices.Sorted(maps.Keys(names)); !slices.Equal(has, want) {
 			t.Fatalf("round %d: the broker has %q, want %q", round, has, want)

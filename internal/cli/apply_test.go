@@ -95,10 +95,9 @@ func TestApply_RefusesABadFileBeforeAnyChange(t *testing.T) {
 		"":                              "the file is empty",
 		"# nothing\n":                   "the file is empty",
 		"{}":                            "the file is empty",
-		"queues:\n":                     `line 1: "queues" has no value`,
-		first + "  - name: ord":         "line 3: the file ends within a line",
+		"queues:\n":                     "the file is empty",
 		`{"queues": [{"name": "a"}`:     "line 1",
-		first + "---\n" + first:         "a second document",
+		first + "---\n" + first:         "a second YAML document",
 		first + "bindngs: []\n":         `line 3: there is no section "bindngs"; did you mean "bindings"?`,
 		first + "    durabel: true\n":   `line 3: queues have no field "durabel"; did you mean "durable"?`,
 		first + "    x-expires: 1h\n":   "put it under arguments",
@@ -159,7 +158,7 @@ bindings: [%s]
 		loses               bool
 	}{
 		{"fanout", toA, "", true},
-		{"fanout", toA, toB, false},
+		{"fanout", toA + ", " + toB + ", {source: next, destination: a}", toB + ", {source: next, destination: a}", false},
 		{"fanout", toNext + ", {source: next, destination: a}", toNext, true},
 		{"direct", toA + ", " + toB, toB, true},
 		{"direct", toA + ", {source: next, destination: a}", toA + ", " + toB, false},

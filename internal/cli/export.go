@@ -30,6 +30,9 @@ func export(c *call, _ []string) error {
 	if x.Administrated > 0 {
 		c.say("Left out: the operator policies and limits, which only an administrator may set.")
 	}
+	if x.Idle > 0 {
+		c.say("Left out: %s without any effect, such as a misspelt argument or a limit that is no number.", terminal.Counted(int64(x.Idle), "setting"))
+	}
 	if c.json {
 		return c.printJSON(x.Definitions())
 	}

@@ -225,5 +225,5 @@ func typeOf(it item) string {
 	if declared == "undefined" {
 		declared = ""
 	}
-	return cmp.Or(declared, text(it["type"]), "classic")
+	return cmp.Or(declared, "classic")
 }

@@ -1,16 +1,19 @@
 // Package topology makes a broker match a file of definitions, for amqpd apply and amqpd export.
 //
-//	object.go   the kinds of objects, their fields and their defaults
-//	read.go     a file in JSON or YAML as objects, each with its line
-//	syntax.go   the two syntaxes, and the values that they can hold
-//	scope.go    which virtual hosts a file is about
-//	secrets.go  passwords from the environment, and their masks
-//	write.go    objects as a file
-//	plan.go     the steps that lead from a broker's objects to a file's
-//	prune.go    which objects may be deleted
-//	record.go   which objects a name owns
-//	diff.go     a step as text
-//	run.go      the requests that carry out a plan
+//	object.go     the kinds of objects, their fields and their defaults
+//	read.go       a file in JSON or YAML as objects, each with its line
+//	syntax.go     the two syntaxes
+//	values.go     the value of a field or a key
+//	forms.go      the type that each known key takes, and the stored settings that have no effect
+//	variables.go  ${NAME} and ${NAME:-default}
+//	scope.go      which virtual hosts a file is about
+//	secrets.go    passwords, and their masks
+//	write.go      objects as a file
+//	plan.go       the steps that lead from a broker's objects to a file's
+//	prune.go      which objects may be deleted
+//	record.go     which objects a name owns
+//	diff.go       a step as text
+//	run.go        the requests that carry out a plan
 //
 // The command reads the file and sends its objects to a node. The node makes the plan, because only a node can check the
 // caller's permissions and preview the losses, and because the records of ownership never leave the broker. The command then

@@ -40,13 +40,18 @@ type Object struct {
 type valueType uint8
 
 const (
-	aText valueType = iota
+	anyValue valueType = iota
+	aText
 	aFlag
 	aNumber
+	aNumberOrWord
 	aTable
 	aTagList
-	anyValue
 )
+
+func (t valueType) isScalar() bool {
+	return t == aText || t == aFlag || t == aNumber || t == aNumberOrWord
+}
 
 // field describes a field of the objects in a section.
 type field struct {
@@ -65,25 +70,26 @@ type section struct {
 }
 
 var (
-	nameField      = field{name: "name", required: true}
-	vhostField     = field{name: "vhost"}
+	nameField      = field{name: "name", holds: aText, required: true}
+	vhostField     = field{name: "vhost", holds: aText}
 	argumentsField = field{name: "arguments", holds: aTable, usual: Table{}}
 	durableField   = field{name: "durable", holds: aFlag, usual: true}
 	autoDelete     = field{name: "auto_delete", holds: aFlag, usual: false}
 	valueField     = field{name: "value", holds: anyValue, required: true}
 )
 
-func requiredText(name string) field { return field{name: name, required: true} }
+func requiredText(name string) field { return field{name: name, holds: aText, required: true} }
 
 // sections is in the order in which objects are added. Queues and bindings come before policies, so that a policy never sends
 // dead letters to an exchange that is still missing.
 var sections = []section{
 	{Vhosts, "virtual host", true, []string{"name"}, []field{
-		nameField, {name: "description"}, {name: "tags", holds: aTagList}, {name: "default_queue_type"}, {name: "tracing", holds: aFlag},
+		nameField, {name: "description", holds: aText}, {name: "tags", holds: aTagList},
+		{name: "default_queue_type", holds: aText}, {name: "tracing", holds: aFlag},
 		{name: "protected_from_deletion", holds: aFlag}, {name: "metadata", holds: aTable}, {name: "limits", holds: aTable},
 	}},
 	{Users, "user", true, []string{"name"}, []field{
-		nameField, {name: "password"}, {name: "password_hash"}, {name: "hashing_algorithm"},
+		nameField, {name: "password", holds: aText}, {name: "password_hash", holds: aText}, {name: "hashing_algorithm", holds: aText},
 		{name: "tags", holds: aTagList, usual: []any{}}, {name: "limits", holds: aTable, usual: Table{}},
 	}},
 	{Permissions, "permission", true, []string{"vhost", "user"}, []field{
@@ -94,15 +100,16 @@ var sections = []section{
 	}},
 	{GlobalParameters, "global parameter", true, []string{"name"}, []field{nameField, valueField}},
 	{Exchanges, "exchange", false, []string{"vhost", "name"}, []field{
-		nameField, vhostField, {name: "type", usual: "direct"}, durableField, autoDelete, {name: "internal", holds: aFlag, usual: false}, argumentsField,
+		nameField, vhostField, {name: "type", holds: aText, usual: "direct"}, durableField, autoDelete,
+		{name: "internal", holds: aFlag, usual: false}, argumentsField,
 	}},
-	{Queues, "queue", false, []string{"vhost", "name"}, []field{nameField, vhostField, {name: "type"}, durableField, autoDelete, argumentsField}},
+	{Queues, "queue", false, []string{"vhost", "name"}, []field{nameField, vhostField, {name: "type", holds: aText}, durableField, autoDelete, argumentsField}},
 	{Bindings, "binding", false, []string{"vhost", "source", "destination_type", "destination", "routing_key", "arguments"}, []field{
-		requiredText("source"), vhostField, requiredText("destination"), {name: "destination_type", usual: "queue"},
-		{name: "routing_key", usual: ""}, argumentsField,
+		requiredText("source"), vhostField, requiredText("destination"), {name: "destination_type", holds: aText, usual: "queue"},
+		{name: "routing_key", holds: aText, usual: ""}, argumentsField,
 	}},
 	{Policies, "policy", false, []string{"vhost", "name"}, []field{
-		nameField, vhostField, requiredText("pattern"), {name: "apply-to", usual: "all"},
+		nameField, vhostField, requiredText("pattern"), {name: "apply-to", holds: aText, usual: "all"},
 		{name: "priority", holds: aNumber, usual: json.Number("0")}, {name: "definition", holds: aTable, required: true},
 	}},
 	{Parameters, "parameter", false, []string{"vhost", "component", "name"}, []field{requiredText("component"), nameField, vhostField, valueField}},
@@ -153,6 +160,9 @@ func (o Object) IsPolicy() bool {
 	return o.Section == Policies || o.isParameter(meta.ComponentOperatorPolicy)
 }
 
+// IsGlobal reports whether the object belongs to the whole broker, as a user does.
+func (o Object) IsGlobal() bool { return o.section().global }
+
 func (o Object) isParameter(component string) bool {
 	return o.Section == Parameters && o.Text("component") == component
 }
@@ -192,6 +202,16 @@ func (o Object) needs() (all []Object) {
 		all = append(all, source, destination)
 	}
 	return all
+}
+
+// Declaration returns the fields with which the object is declared. The broker takes the type of a queue only as an argument.
+func (o Object) Declaration() Table {
+	if o.Section != Queues || o.Text("type") == "" {
+		return o.Fields
+	}
+	arguments := maps.Clone(o.Table("arguments"))
+	arguments["x-queue-type"] = o.Text("type")
+	return o.with("arguments", arguments).Fields
 }
 
 // isReserved reports whether only a broker can give a queue or an exchange this name.

@@ -3,13 +3,12 @@ package topology
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
 
 	"amqpd/cluster/meta"
-	"amqpd/internal/spelling"
-	"amqpd/policy"
 )
 
 // Broker is what a plan needs to know of a broker.
@@ -54,7 +53,10 @@ type Plan struct {
 	Notes    []string `json:"notes"`    // sentences about what stays, or has no effect
 	Warnings []string `json:"warnings"` // sentences about losses, from the broker's preview
 
-	// Discards means that the plan can cost messages that exist now, or cancels consumers.
+	// Conflicts has sentences about the ways in which the broker differs from the file, and which no step can remove.
+	Conflicts []string `json:"conflicts"`
+
+	// Discards means that the plan can cost messages that exist now, cancels consumers, or cuts a queue off from its publishers.
 	Discards bool `json:"discards"`
 }
 
@@ -63,7 +65,7 @@ type Plan struct {
 // Additions come before changes, and deletions come last. So a binding that is replaced is never missing.
 func Make(r *Request, b *Broker) (*Plan, error) {
 	present, wanted := byID(b.Objects), map[string]Object{}
-	var steps []Step
+	p := &Plan{}
 	var adopted []Object
 	for _, o := range sorted(r.Objects) {
 		id := o.id()
@@ -80,17 +82,18 @@ func Make(r *Request, b *Broker) (*Plan, error) {
 			}
 		}
 		step, err := b.stepTo(o, present[id])
-		if err != nil {
+		switch {
+		case r.Check && errors.Is(err, errFixed):
+			p.Conflicts = append(p.Conflicts, err.Error()+".")
+		case err != nil:
 			return nil, err
-		}
-		if step.Action != "" {
-			steps = append(steps, step)
+		case step.Action != "":
+			p.Steps = append(p.Steps, step)
 		}
 		if present[id].Fields != nil && !b.Owned.Has(o) && o.Section != Vhosts {
 			adopted = append(adopted, o)
 		}
 	}
-	p := &Plan{Steps: steps}
 	p.noteAdopted(r.Name, adopted)
 	for _, o := range p.leftovers(b, wanted) {
 		if r.Prune {
@@ -165,9 +168,14 @@ func checkExists(o Object, present, wanted map[string]Object) error {
 	return o.Errorf("neither the file nor the broker has it")
 }
 
+var errFixed = errors.New("cannot be changed")
+
 // stepTo returns the step that leads to a wanted object. old is zero if the broker lacks the object. The step has no action
 // if both agree.
 func (b *Broker) stepTo(o, old Object) (Step, error) {
+	if old.Fields != nil {
+		old, _ = old.withoutIdle(o.Fields)
+	}
 	o, err := b.completed(o, old)
 	if err == nil {
 		err = o.checkSpelling(old)
@@ -185,8 +193,8 @@ func (b *Broker) stepTo(o, old Object) (Step, error) {
 		for _, f := range o.section().fields {
 			is, was := encode(o.Fields[f.name]), encode(old.Fields[f.name])
 			if is != was && (o.Section == Exchanges || f.name != "arguments") {
-				return Step{}, o.Errorf("%s is %s on the broker and %s in the file, and cannot be changed; use a new name, or delete the %s first",
-					f.name, was, is, o.section().noun)
+				return Step{}, o.Errorf("%s is %s on the broker and %s in the file, and %w; use a new name, or delete the %s first",
+					f.name, was, is, errFixed, o.section().noun)
 			}
 		}
 	}
@@ -214,6 +222,10 @@ func (b *Broker) completed(o, old Object) (Object, error) {
 		}
 	case Users:
 		password, hasPassword := o.Fields["password"]
+		if password == mask && old.Fields == nil {
+			return o, o.Errorf("the broker has no password for this user; replace %s with ${NAME}, and set that environment variable", mask)
+		}
+		hasPassword = hasPassword && password != mask
 		if hasPassword {
 			delete(o.Fields, "hashing_algorithm") // the node's setting decides
 		}
@@ -241,24 +253,26 @@ func (o Object) checkSpelling(old Object) error {
 		return nil
 	}
 	for _, name := range slices.Sorted(maps.Keys(o.Table(field))) {
-		if _, had := old.Table(field)[name]; had || slices.Contains(known, name) {
-			continue
-		}
-		near := spelling.Nearest(name, known)
-		if near == "x-"+name || spelling.Edits(name, near) <= min(2, len(name)/5) {
-			return o.Errorf("%q in its %s would have no effect; did you mean %q?", name, field, near)
+		_, had := old.Table(field)[name]
+		if meant, isMisspelt := misspelt(name, known); isMisspelt && !had {
+			return o.Errorf("%q in its %s would have no effect; did you mean %q?", name, field, meant)
 		}
 	}
 	return nil
 }
 
-var knownArguments, knownKeys = func() (arguments, keys []string) {
-	for _, row := range policy.Table {
-		arguments = append(arguments, row.Argument)
-		keys = append(keys, row.Key, row.Alias)
+// Patterns returns the patterns that the policy of a step has before and after the step.
+func (s Step) Patterns() (patterns []string) {
+	for _, fields := range []Table{s.Before, s.Fields} {
+		if s.Section == Parameters {
+			fields = table(fields["value"])
+		}
+		if pattern, has := fields["pattern"].(string); has {
+			patterns = append(patterns, pattern)
+		}
 	}
-	return arguments, keys
-}()
+	return patterns
+}
 
 // ArgumentChanges returns the arguments that a Change of a queue sets, and the names of those that it removes.
 func (s Step) ArgumentChanges() (set Table, remove []string) {

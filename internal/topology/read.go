@@ -1,12 +1,10 @@
 package topology
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -24,12 +22,19 @@ type File struct {
 
 // exportFields are the fields in which RabbitMQ describes an export. They define nothing.
 var exportFields = []string{
-	"rabbit_version", "rabbitmq_version", "product_name", "product_version", "rabbitmq_definition_format", "original_cluster_name",
+	"rabbitmq_version", "product_name", "product_version", "rabbitmq_definition_format", "original_cluster_name",
 	"original_vhost_name", "explanation", "description", "metadata", "limits",
 }
 
-// Read reads a file in JSON or YAML. lookupEnv is like os.LookupEnv, and provides passwords.
-func Read(content []byte, lookupEnv func(string) (string, bool)) (*File, error) {
+// reader has the state of one call of Read.
+type reader struct {
+	getenv        func(name string) string
+	file          File
+	variableBytes int // what variables have added to the file
+}
+
+// Read reads a file in JSON or YAML. getenv is like os.Getenv, and provides the values of the file's variables.
+func Read(content []byte, getenv func(name string) string) (*File, error) {
 	root, err := parse(content)
 	if err != nil {
 		return nil, err
@@ -38,35 +43,58 @@ func Read(content []byte, lookupEnv func(string) (string, bool)) (*File, error) 
 	if err != nil {
 		return nil, err
 	}
-	f, hasSection := &File{}, false
+	r, hasSection, version := &reader{getenv: getenv}, false, ""
 	for _, p := range members {
 		name := p.key.Value
-		if slices.Contains(exportFields, name) {
-			continue
-		}
-		if rankOf(name) < 0 {
+		switch {
+		case name == "rabbit_version":
+			version = p.value.Value
+		case slices.Contains(exportFields, name), isRemark(name):
+		case rankOf(name) < 0:
 			return nil, errorAt(p.key, "there is no section %q; %s", name, advice(name, sectionNames()))
-		}
-		if p.value.Kind != yaml.SequenceNode {
-			return nil, errorAt(p.value, "%s must be a list", name)
-		}
-		hasSection = true
-		for _, item := range p.value.Content {
-			o, err := readObject(&sections[rankOf(name)], item)
-			if err == nil {
-				err = o.expandSecrets(lookupEnv)
-			}
-			if err != nil {
+		case isNull(p.value): // all its items are commented out
+		default:
+			hasSection = true
+			if err := r.readSection(&sections[rankOf(name)], p.value); err != nil {
 				return nil, err
 			}
-			f.add(o)
 		}
 	}
 	if !hasSection {
 		return nil, errEmpty
 	}
-	f.dropReserved()
-	return f, nil
+	r.file.nameHashes(version)
+	r.file.dropReserved()
+	return &r.file, nil
+}
+
+// isRemark reports whether a key defines nothing. JSON has no comments, so people write _comment, and YAML's anchors need a
+// place, which Compose files give them under x-.
+func isRemark(key string) bool {
+	return slices.ContainsFunc([]string{"x-", "_", "$", "//"}, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+}
+
+func (r *reader) readSection(s *section, list *yaml.Node) error {
+	if list.Kind != yaml.SequenceNode {
+		return errorAt(list, "%s must be a list", s.name)
+	}
+	for _, item := range list.Content {
+		o, err := r.readObject(s, item)
+		if err != nil {
+			return err
+		}
+		r.file.add(o)
+	}
+	return nil
+}
+
+// nameHashes gives a password hash without an algorithm the algorithm that an import would assume.
+func (f *File) nameHashes(rabbitVersion string) {
+	for _, o := range f.Objects {
+		if hash := o.Text("password_hash"); hash != "" {
+			o.fill(Table{"hashing_algorithm": meta.ImpliedHashing(rabbitVersion, hash)})
+		}
+	}
 }
 
 func sectionNames() (names []string) {
@@ -118,23 +146,24 @@ func (o Object) isBrokersOwn() bool {
 	return false
 }
 
-func readObject(s *section, n *yaml.Node) (Object, error) {
+func (r *reader) readObject(s *section, n *yaml.Node) (Object, error) {
 	o := Object{Section: s.name, Fields: Table{}, Line: n.Line}
 	members, err := pairs(n, "each item of "+s.name)
 	if err != nil {
 		return o, err
 	}
+	given := map[string]pair{}
 	for _, p := range members {
-		f, known := s.field(p.key.Value)
-		if !known {
-			return o, errorAt(p.key, "%s have no field %q; %s", s.name, p.key.Value, s.adviceOn(p.key.Value))
-		}
-		if isNull(p.value) && f.name != "routing_key" { // RabbitMQ can have a binding whose key is null
-			continue
-		}
-		o.Fields[f.name], err = f.read(p.value, s.hasUnits(f, members))
-		if err != nil {
+		if err := s.checkKey(p.key); err != nil {
 			return o, err
+		}
+		given[p.key.Value] = p
+	}
+	for _, f := range s.fields { // the component of a parameter is read before its value, whose form it decides
+		if p, isGiven := given[f.name]; isGiven {
+			if err := r.readField(o, f, p); err != nil {
+				return o, err
+			}
 		}
 	}
 	if err := o.checkFields(); err != nil {
@@ -144,65 +173,47 @@ func readObject(s *section, n *yaml.Node) (Object, error) {
 	return o, nil
 }
 
-// adviceOn ends the error about an unknown field.
-func (s *section) adviceOn(word string) string {
-	if _, has := s.field("arguments"); has && strings.HasPrefix(word, "x-") {
-		return "put it under arguments"
+// checkKey refuses a key of an item that is neither a field nor a remark. An argument in the wrong place looks like a remark.
+func (s *section) checkKey(key *yaml.Node) error {
+	name := key.Value
+	if _, isField := s.field(name); isField {
+		return nil
+	}
+	_, isMisspelt := misspelt(name, knownArguments)
+	isArgument := strings.HasPrefix(name, "x-") && (isMisspelt || slices.Contains(knownArguments, name) || name == "x-match")
+	_, hasArguments := s.field("arguments")
+	switch {
+	case isArgument && hasArguments:
+		return errorAt(key, "%s have no field %q; put it under arguments", s.name, name)
+	case isRemark(name) && !isArgument:
+		return nil
 	}
 	var names []string
 	for _, f := range s.fields {
 		names = append(names, f.name)
 	}
-	return advice(word, names)
+	return errorAt(key, "%s have no field %q; %s", s.name, name, advice(name, names))
 }
 
-// hasUnits reports whether a field of an item holds the broker's settings. The arguments of a binding are headers to match,
-// and most parameters have keys of their own.
-func (s *section) hasUnits(f field, item []pair) bool {
-	if s.name == Parameters {
-		return slices.ContainsFunc(item, func(p pair) bool {
-			return p.key.Value == "component" && (p.value.Value == meta.ComponentOperatorPolicy || p.value.Value == meta.ComponentVhostLimits)
-		})
+// readField sets a field of o. Null means the default, except that RabbitMQ can have a binding whose key is null.
+func (r *reader) readField(o Object, f field, p pair) error {
+	shape := o.formOf(f)
+	if err := p.checkValue(shape); err != nil {
+		return err
 	}
-	return f.holds == aTable && s.name != Bindings
-}
-
-// read returns the value of a field.
-func (f field) read(n *yaml.Node, hasUnits bool) (any, error) {
-	switch f.holds {
-	case aText:
-		if n.Kind != yaml.ScalarNode {
-			return nil, errorAt(n, "%s must be a text", f.name)
-		}
-		if isNull(n) {
-			return nil, nil
-		}
-		return n.Value, nil // as it was typed, so that a queue can be called 007
-	case aFlag:
-		var flag bool
-		if n.Decode(&flag) != nil {
-			return nil, errorAt(n, "%s must be true or false, without quotes", f.name)
-		}
-		return flag, nil
-	case aNumber:
-		number, err := strconv.Atoi(n.Value)
-		if err != nil {
-			return nil, errorAt(n, "%s must be a whole number", f.name)
-		}
-		return json.Number(strconv.Itoa(number)), nil
-	case aTable:
-		if n.Kind == yaml.SequenceNode && len(n.Content) == 0 { // RabbitMQ writes an empty table as []
-			return Table{}, nil
-		}
-		if n.Kind != yaml.MappingNode {
-			return nil, errorAt(n, "%s must consist of names with values", f.name)
-		}
-	case aTagList:
-		if n.Kind == yaml.MappingNode {
-			return nil, errorAt(n, "%s must be a list", f.name)
+	if f.name == "password" {
+		if err := r.checkPassword(p.value, p.value.Value); err != nil {
+			return err
 		}
 	}
-	return valueOf(n, hasUnits)
+	value, err := r.value(f.name, p.value, shape)
+	if err != nil {
+		return err
+	}
+	if value != nil || f.name == "routing_key" {
+		o.Fields[f.name] = value
+	}
+	return nil
 }
 
 // checkFields refuses an object that lacks a field, or whose fields contradict each other.

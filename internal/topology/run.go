@@ -64,23 +64,29 @@ func (api API) make(s Step) error {
 	}
 	switch {
 	case s.Section == Bindings:
-		return api(http.MethodPost, s.path(), s.Fields, nil)
+		return api(http.MethodPost, s.path(), s.declarationBody(), nil)
 	case s.Section == Queues && s.Action == Change:
 		arguments, remove := s.ArgumentChanges()
 		for _, name := range remove {
 			arguments[name] = nil
 		}
 		return api(http.MethodPatch, s.path()+"/arguments", Table{"arguments": arguments}, nil)
-	case s.Section == Queues && s.Text("type") != "":
-		arguments := maps.Clone(s.Table("arguments"))
-		arguments["x-queue-type"] = s.Text("type")
-		return api(http.MethodPut, s.path(), s.with("arguments", arguments).Fields, nil)
+	case s.Section == Queues, s.Section == Exchanges:
+		return api(http.MethodPut, s.path(), s.declarationBody(), nil)
 	case s.Section == Vhosts:
 		return api.putVhost(s)
 	case s.Section == Users:
 		return api.putUser(s)
 	}
 	return api(http.MethodPut, s.path(), s.Fields, nil)
+}
+
+// declarationBody returns the body that declares a queue, an exchange or a binding. A client can give an argument no value, as
+// in a binding that matches any value of a header, but the HTTP API takes null for that only on request.
+func (o Object) declarationBody() Table {
+	body := maps.Clone(o.Declaration())
+	body["allow_null"] = true
+	return body
 }
 
 // lacks reports whether an object that could not be deleted is gone already.

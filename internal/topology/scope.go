@@ -12,6 +12,8 @@ type Request struct {
 	Vhost   string   `json:"vhost,omitempty"` // the only virtual host that the run concerns, or "" for a file of a whole broker
 	Objects []Object `json:"objects"`
 	Prune   bool     `json:"prune,omitempty"`
+	// Check means that the plan will not be carried out, so the user needs no right to make its changes.
+	Check bool `json:"check,omitempty"`
 }
 
 func (o Object) lacksVhost() bool {

@@ -1,48 +1,35 @@
 package topology
 
 import (
-	"net/url"
+	"fmt"
 	"regexp"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // mask stands for a password in an export and in a plan. In a file, it means the password that the broker has.
 const mask = "********"
 
 var (
-	variable = regexp.MustCompile(`\$\{(\w+)\}(@?)`)
 	// A URI can have a password after its user, and one for the client's key in its query.
-	uriPassword   = regexp.MustCompile(`(://[^:/@\s]*:)\S+@`)
+	uriPassword   = regexp.MustCompile(`(://[^:/@\s]*:)(\S+)@`)
 	queryPassword = regexp.MustCompile(`([?&]password=)[^&]+`)
+
+	// foreignVariable matches a variable in the syntax of a template, of Make or Kubernetes, or of Windows.
+	foreignVariable = regexp.MustCompile(`^(\{\{.*\}\}|\$\(\w+\)|%[A-Z_]{3,}%)$`)
 )
 
-// expandSecrets replaces ${NAME} with an environment variable in the password of a user, and in the value of a parameter.
-// Elsewhere, such text can be part of a pattern or a routing key.
-func (o Object) expandSecrets(lookupEnv func(string) (string, bool)) (err error) {
-	expand := func(value any) any {
-		s, isText := value.(string)
-		if !isText {
-			return value
-		}
-		return variable.ReplaceAllStringFunc(s, func(match string) string {
-			parts := variable.FindStringSubmatch(match)
-			secret, _ := lookupEnv(parts[1])
-			if secret == "" { // a CI system turns a missing secret into an empty variable
-				err = o.Errorf("the environment variable %s is empty or not set", parts[1])
-			}
-			if parts[2] == "@" && strings.Contains(s, "://") {
-				secret = strings.ReplaceAll(url.QueryEscape(secret), "+", "%20")
-			}
-			return secret + parts[2]
-		})
+// checkPassword refuses a password that is another program's placeholder, because anybody who reads the file could log in with
+// that text. A real password may begin with $, so $NAME gets only a note, and only if that variable is set.
+func (r *reader) checkPassword(n *yaml.Node, typed string) error {
+	if foreignVariable.MatchString(typed) {
+		return errorAt(n, "the password looks like a variable that nothing has replaced; write ${NAME}, and set that environment variable")
 	}
-	if password, has := o.Fields["password"]; has {
-		o.Fields["password"] = expand(password)
+	if name, found := strings.CutPrefix(typed, "$"); found && r.getenv(name) != "" {
+		r.file.Notes = append(r.file.Notes, fmt.Sprintf("The password in line %d is taken as it is typed. A variable needs braces, as in ${NAME}.", n.Line))
 	}
-	if o.Section == Parameters && !o.NeedsAdministrator() {
-		o.Fields["value"] = mapLeaves(o.Fields["value"], expand)
-	}
-	return err
+	return nil
 }
 
 // masked returns a value without the passwords in its URIs.
@@ -80,4 +67,35 @@ func unmasked(wanted, stored Object) (_ Object, err error) {
 		return found[0]
 	})
 	return wanted.with("value", value), err
+}
+
+// HideParameters removes the values of shovels and upstreams from a plan, for a user who may not read them.
+func (p *Plan) HideParameters() {
+	isHidden := func(o Object) bool { return o.Section == Parameters && !o.NeedsAdministrator() }
+	for i, s := range p.Steps {
+		if isHidden(s.Object) {
+			p.Steps[i] = Step{Action: s.Action, Object: s.with("value", Table{})}
+		}
+	}
+	for i, o := range p.Unpruned {
+		if isHidden(o) {
+			p.Unpruned[i] = o.with("value", Table{})
+		}
+	}
+}
+
+// BlankPasswords gives all URIs in the parameters among objects the same password. A plan that is made from such objects does not
+// tell whether somebody has guessed a password. The mask would not do, because in a file it asks for the broker's password.
+func BlankPasswords(objects []Object) {
+	blank := func(leaf any) any {
+		if s, isText := leaf.(string); isText {
+			return strings.ReplaceAll(s, mask, "blank")
+		}
+		return leaf
+	}
+	for i, o := range objects {
+		if o.Section == Parameters {
+			objects[i] = o.with("value", mapLeaves(masked(o.Fields["value"]), blank))
+		}
+	}
 }

@@ -2,13 +2,16 @@ package topology
 
 import (
 	"cmp"
+	"encoding/json"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"amqpd/cluster/meta"
 	"amqpd/internal/queuename"
 )
 
@@ -17,22 +20,32 @@ type Export struct {
 	Objects       []Object `json:"objects"`
 	Temporary     int      `json:"temporary"`     // how many objects were left out because they end by themselves
 	Administrated int      `json:"administrated"` // how many operator policies and limits were left out
+	Idle          int      `json:"idle"`          // how many objects and settings were left out because they have no effect
 }
 
 // NewExport returns what a team would keep in a file: sorted, and without defaults, temporary objects or passwords.
-// defaultType is the type of the virtual host's new queues, or "".
-func NewExport(objects []Object, defaultType string) *Export {
+// defaultType is the type of the virtual host's new queues, or "". Whatever has no effect is left out too, because a file cannot
+// define it. isIdle reports whether that is so for a whole object.
+func NewExport(objects []Object, defaultType string, isIdle func(Object) bool) *Export {
 	x := &Export{Objects: []Object{}}
-	temporary := map[string]bool{}
+	temporary, idle := map[string]bool{}, map[string]bool{}
 	for _, o := range sorted(objects) { // queues and exchanges come before their bindings
+		needsAny := func(ids map[string]bool) bool {
+			return slices.ContainsFunc(o.needs(), func(end Object) bool { return ids[end.id()] })
+		}
+		effective, idleSettings := o.withoutIdle(nil)
 		switch {
-		case o.isTemporary() || slices.ContainsFunc(o.needs(), func(end Object) bool { return temporary[end.id()] }):
+		case o.isTemporary() || needsAny(temporary):
 			temporary[o.id()] = true
 			x.Temporary++
 		case o.NeedsAdministrator():
 			x.Administrated++
+		case isIdle(effective) || needsAny(idle):
+			idle[o.id()] = true
+			x.Idle++
 		default:
-			x.Objects = append(x.Objects, o.brief(defaultType))
+			x.Objects = append(x.Objects, effective.brief(defaultType))
+			x.Idle += idleSettings
 		}
 	}
 	return x
@@ -44,7 +57,7 @@ func (o Object) isTemporary() bool {
 		return o.isBrokersOwn()
 	}
 	_, ofLink := o.Table("arguments")["x-internal-purpose"]
-	isPrivate := o.Section == Queues && queuename.IsPrivate(o.Name())
+	isPrivate := o.Section == Queues && (queuename.IsPrivate(o.Name()) || strings.HasPrefix(o.Name(), meta.RecoveredPrefix))
 	return o.Fields["durable"] == false || o.Fields["auto_delete"] == true || o.isBrokersOwn() || ofLink || isPrivate
 }
 
@@ -89,7 +102,7 @@ func sorted(objects []Object) []Object {
 func (x *Export) Definitions() map[string][]Table {
 	file := map[string][]Table{}
 	for _, o := range x.Objects {
-		file[o.Section] = append(file[o.Section], o.Fields)
+		file[o.Section] = append(file[o.Section], table(escaped(o.Fields)))
 	}
 	if len(file) == 0 {
 		file[Queues] = []Table{} // Read refuses a file without any section
@@ -141,8 +154,15 @@ func nodeOf(value any) *yaml.Node {
 		return n
 	}
 	n := scalarNode(value)
-	if n.Value == "<<" || strings.Contains(n.Value, "\n") { // a merge key, or a block whose indentation could change the text
+	if s, isText := value.(string); isText && needsQuotes.MatchString(s) {
 		n.Style = yaml.DoubleQuotedStyle
+	}
+	if _, isNumber := value.(json.Number); isNumber && !strings.Contains(n.Value, ".") {
+		n.Value = strings.Replace(n.Value, "e", ".0e", 1) // YAML 1.1 reads 1e+21 as a text
 	}
 	return n
 }
+
+// needsQuotes matches the texts that the YAML library might write in a way that changes them. The library follows YAML 1.2, but
+// PyYAML and others follow 1.1, where no is false, 12:30 is 750 and = is special. A text with a line break would become a block.
+var needsQuotes = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|<<|=)$|^[-+.]?\d|^[-+]?\.[\d._]|[\n\x{85}\x{2028}\x{2029}]`)

@@ -238,7 +238,7 @@ func TestOddNames(t *testing.T) {
 		run(t, n, 0, args("ctl", "add_user", name, "p"))
 		run(t, n, 0, args("ctl", "set_permissions", "-p", name, name, "mine", "", ""))
 		run(t, n, 0, args("ctl", "set_policy", "-p", name, name, "mine", `{"max-length":1}`))
-		n.Ask(http.MethodPost, "/api/definitions", fmt.Sprintf(`{"queues":[{"vhost":%q,"name":%[1]q,"type":"stream"}]}`, name))
+		n.Ask(http.MethodPost, "/api/definitions", fmt.Sprintf(`{"queues":[{"vhost":%q,"name":%[1]q,"arguments":{"x-queue-type":"stream"}}]}`, name))
 	}
 	run(t, n, 0, args("backup", file))
 	run(t, n, 0, args("restore", "--replace", "--yes", file))

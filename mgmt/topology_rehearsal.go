@@ -1,0 +1,94 @@
+package mgmt
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"amqpd/broker"
+	"amqpd/cluster/meta"
+	"amqpd/internal/topology"
+)
+
+// rehearse makes the checks that the route of each step adds to those of an import, so that a run does not stop halfway.
+func (t *planTrial) rehearse(trial *broker.Trial) error {
+	r := trial.Rehearse()
+	for _, s := range t.plan.Steps {
+		err := t.rehearseDeclaration(r, trial.After, s)
+		if err == nil && !t.Check {
+			err = t.checkUnrestricted(s)
+		}
+		if err != nil {
+			return s.Errorf("%s", reasonOf(err))
+		}
+	}
+	return nil
+}
+
+// checkingAgent returns the agent whose permissions apply to the steps in a virtual host. It returns nil if none do, because the
+// plan is only a check, or because the caller gets the permissions during the run.
+func (t *planTrial) checkingAgent(vhost string) (*broker.Agent, error) {
+	if _, exists := t.view.Vhost(vhost); !exists || t.Check || t.granted[vhost] {
+		return nil, nil
+	}
+	return t.agent(vhost)
+}
+
+func (t *planTrial) rehearseDeclaration(r *broker.Rehearsal, after *meta.View, s topology.Step) error {
+	if s.Action != topology.Add || !slices.Contains([]string{topology.Queues, topology.Exchanges, topology.Bindings}, s.Section) {
+		return nil
+	}
+	agent, err := t.checkingAgent(s.Vhost())
+	if err != nil {
+		return err
+	}
+	if q, exists := after.Queue(s.Vhost(), s.Name()); exists && s.Section == topology.Queues {
+		return r.DeclareQueue(agent, q)
+	}
+	if x, exists := after.Exchange(s.Vhost(), s.Name()); exists && s.Section == topology.Exchanges {
+		return r.DeclareExchange(agent, x)
+	}
+	if s.Section != topology.Bindings {
+		return errors.New("the broker would not create it")
+	}
+	if matchesNothing(after, s.Object) {
+		return errors.New(`no message has the key null; for the empty key, write "" or leave out routing_key`)
+	}
+	b := &meta.Binding{
+		Vhost: s.Vhost(), Source: s.Text("source"), Destination: s.Text("destination"), DestinationType: s.Text("destination_type"),
+		Key: s.Text("routing_key"),
+	}
+	if err := b.Arguments.UnmarshalJSON([]byte(jsonText(s.Table("arguments")))); err != nil {
+		return err
+	}
+	return r.Bind(agent, b)
+}
+
+// checkUnrestricted fails if the route of a step refuses the caller, although the caller has the tag and the permissions for it.
+func (t *planTrial) checkUnrestricted(s topology.Step) error {
+	c := t.c
+	switch {
+	case s.Section == topology.Users:
+		return c.checkUnprotected(s.Name())
+	case s.Section != topology.Parameters:
+		return nil
+	case s.IsPolicy() && c.s.restrictions.NoOperatorPolicyChanges && !c.isOperator:
+		return errors.New("the broker's settings do not allow changes of operator policies")
+	case s.Action == topology.Delete:
+		return nil
+	}
+	p := meta.Parameter{Vhost: s.Vhost(), Component: s.Text("component"), Name: s.Name(), Value: []byte(jsonText(s.Fields["value"]))}
+	for _, vhost := range broker.LocalVhosts(&p) {
+		if !c.mayEnter(vhost) && !t.granted[vhost] && !t.addsVhost(vhost) {
+			return fmt.Errorf("the user %q may not connect to the virtual host %q", c.user.Name, vhost)
+		}
+	}
+	return nil
+}
+
+// addsVhost reports whether the plan creates a virtual host, which gives the caller all permissions in it.
+func (t *planTrial) addsVhost(name string) bool {
+	return slices.ContainsFunc(t.plan.Steps, func(s topology.Step) bool {
+		return s.Action == topology.Add && s.Section == topology.Vhosts && s.Name() == name
+	})
+}
