@@ -104,7 +104,7 @@ var layers = []layer{
 	{"amqp", -1, nil},
 	{"internal/bench", 4, []string{"github.com/rabbitmq/amqp091-go", "github.com/HdrHistogram/hdrhistogram-go"}},
 	{"internal/holdings", 2, nil},
-	{"internal/topology", 7, []string{"go.yaml.in/yaml/v3"}},
+	{"internal/topology", 7, []string{"go.yaml.in/yaml/v3", "golang.org/x/text/unicode/norm"}},
 	{"internal/importplan", 5, nil},
 	{"internal/transferplan", 0, nil},
 	{"internal/messagecount", 0, nil},

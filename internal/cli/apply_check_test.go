@@ -71,10 +71,11 @@ func TestApply_ThePlanMakesTheChecksOfTheRun(t *testing.T) {
 	n.api(http.MethodPut, "/api/vhost-limits/shop/max-queues", object{"value": 2}, nil)
 	const first = "queues:\n  - name: my.first\n"
 	for file, cause := range map[string]string{
-		"  - name: my.second\n  - name: my.third":                                                               "limit reached",
-		"  - {name: my.q, arguments: {x-dead-letter-exchange: theirs}}":                                         "refused for user 'dev'",
-		"  - {name: my.q, arguments: {x-max-priority: 5}}":                                                      "x-max-priority",
-		`  - {name: "my\nq"}`:                                                                                   "line break",
+		"  - name: my.second\n  - name: my.third":                                        "limit reached",
+		"  - {name: my.q, arguments: {x-dead-letter-exchange: theirs}}":                  "refused for user 'dev'",
+		"  - {name: my.q, arguments: {x-max-priority: 5}}":                               "x-max-priority",
+		"  - name: my.\u00e9\nbindings: [{source: amq.direct, destination: my.e\u0301}]": "write the accents in the same way",
+		`  - {name: "my\nq"}`: "line break",
 		"exchanges: [{name: my.x, arguments: {alternate-exchange: theirs}}]":                                    "refused for user 'dev'",
 		"exchanges: [{name: my.x, type: x-delayed-message}]":                                                    "x-delayed-type",
 		"exchanges: [{name: my.x, type: x-consistent-hash}]\nbindings: [{source: my.x, destination: my.first}]": "integer",

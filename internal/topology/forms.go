@@ -23,10 +23,11 @@ import (
 
 // form describes the values of a key. The zero form takes any value as it is.
 type form struct {
-	holds      valueType
-	isURI      bool                  // the value may have a password
-	members    map[string]form       // of a table, or of the tables in a list
-	refusesKey func(key string) bool // reports whether a file cannot add a key to the table; nil if it can add any
+	holds       valueType
+	hasFraction bool                  // the number need not be whole
+	isURI       bool                  // the value may have a password
+	members     map[string]form       // of a table, or of the tables in a list
+	refusesKey  func(key string) bool // reports whether a file cannot add a key to the table; nil if it can add any
 
 	// The broker takes any value for a few arguments, as RabbitMQ does. check says which of the values have an effect.
 	check *policy.Check
@@ -51,8 +52,8 @@ func settingForms() (arguments, definition form) {
 	definition = tableForm(map[string]form{"federation-upstream": textForm, "federation-upstream-set": textForm})
 	for i := range policy.Table {
 		row := &policy.Table[i]
-		key := form{holds: typeOfForm[row.Policy.Form]}
-		arguments.members[row.Argument] = form{holds: typeOfForm[row.Arg.Form]}
+		key := formOfCheck(row.Policy)
+		arguments.members[row.Argument] = formOfCheck(row.Arg)
 		if row.Arg.Form == policy.FormAny && row.Key != "" {
 			arguments.members[row.Argument] = form{holds: key.holds, check: &row.Policy}
 		}
@@ -72,6 +73,10 @@ func settingForms() (arguments, definition form) {
 var typeOfForm = map[policy.Form]valueType{
 	policy.FormInteger: aNumber, policy.FormNumber: aNumber, policy.FormCount: aNumberOrWord, policy.FormNodes: aNumberOrWord,
 	policy.FormText: aText, policy.FormName: aText, policy.FormWord: aText, policy.FormAge: aText, policy.FormFlag: aFlag,
+}
+
+func formOfCheck(c policy.Check) form {
+	return form{holds: typeOfForm[c.Form], hasFraction: c.Form == policy.FormNumber}
 }
 
 func tableForm(members map[string]form) form { return form{holds: aTable, members: members} }
@@ -109,7 +114,7 @@ func linkMembers(keys []link.Key) map[string]form {
 	types := map[string]valueType{"name": aText, "text": aText, "number": aNumber, "switch": aFlag, "after": aNumberOrWord}
 	members := map[string]form{}
 	for _, key := range keys {
-		members[key.Name] = form{holds: types[key.Takes], isURI: key.Takes == "uri"}
+		members[key.Name] = form{holds: types[key.Takes], isURI: key.Takes == "uri", hasFraction: true}
 	}
 	return members
 }
@@ -141,6 +146,9 @@ func (f form) convert(key, typed string) (any, error) {
 		return nil, fmt.Errorf("%s must be true or false", key)
 	}
 	if f.holds != aText && decimal.MatchString(typed) {
+		if !f.hasFraction { // some programs write every number with a point
+			typed = strings.TrimSuffix(typed, ".0")
+		}
 		return f.checked(key, json.Number(typed))
 	}
 	value, err := units.Value(key, typed)
@@ -212,8 +220,7 @@ func (f form) withoutIdle(stored, wanted Table, idle *int) Table {
 			value = member.withoutIdle(nested, table(wanted[key]), idle)
 		}
 		_, isWanted := wanted[key]
-		isRefused := !member.takes(key, value) || (f.refusesKey != nil && f.refusesKey(key))
-		if isRefused && !isWanted {
+		if !isWanted && (!member.takes(key, value) || (f.refusesKey != nil && f.refusesKey(key))) {
 			*idle++
 			continue
 		}
@@ -227,6 +234,15 @@ func misspelt(name string, known []string) (meant string, found bool) {
 	if slices.Contains(known, name) {
 		return "", false
 	}
-	meant = spelling.Nearest(name, known)
-	return meant, meant == "x-"+name || spelling.Edits(name, meant) <= min(2, len(name)/5)
+	if slices.Contains(known, "x-"+name) {
+		return "x-" + name, true
+	}
+	typos := min(2, len(name)/5)
+	for _, candidate := range known {
+		isAsLong := max(len(name)-len(candidate), len(candidate)-len(name)) <= typos // much cheaper than counting the edits
+		if isAsLong && spelling.Edits(name, candidate) <= typos {
+			return spelling.Nearest(name, known), true
+		}
+	}
+	return "", false
 }

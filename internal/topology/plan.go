@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/text/unicode/norm"
+
 	"amqpd/cluster/meta"
 )
 
@@ -164,6 +166,12 @@ func checkExists(o Object, present, wanted map[string]Object) error {
 	isBuiltIn := o.Section == Exchanges && (slices.Contains(builtInExchanges, o.Name()) || strings.HasPrefix(o.Name(), "amq.rabbitmq."))
 	if present[id].Fields != nil || wanted[id].Fields != nil || isBuiltIn {
 		return nil
+	}
+	for _, form := range []norm.Form{norm.NFC, norm.NFD} { // an accented letter has two encodings, which look the same
+		twin := o.with("name", form.String(o.Name()))
+		if present[twin.id()].Fields != nil || wanted[twin.id()].Fields != nil {
+			return o.Errorf("its name is %+q here, but %+q where it is defined; write the accents in the same way", o.Name(), twin.Name())
+		}
 	}
 	return o.Errorf("neither the file nor the broker has it")
 }

@@ -66,6 +66,7 @@ func TestRead_GivesAFieldTheValueThatItsAuthorMeant(t *testing.T) {
 		{"bindings:\n# - none\n" + queueWith + "arguments:\n  # x-max-length: 1\n", "arguments", "{}"},
 		{queueWith + `arguments: {x-max-length: "${MAX}", x-delivery-limit: "2", x-expires: null}`, "arguments", `{"x-delivery-limit":2,"x-max-length":500}`},
 		{queueWith + `arguments: {x-dead-letter-routing-key: 0404, x-single-active-consumer: "true"}`, "arguments", `{"x-dead-letter-routing-key":"0404","x-single-active-consumer":true}`},
+		{queueWith + "arguments: {x-delivery-limit: 5.0}", "arguments", `{"x-delivery-limit":5}`},
 		{bindingWith + "arguments:\n    a: ${MAX}\n    b: '${MAX}'\n    c: null\n    x-expires: 1h", "arguments", `{"a":500,"b":"500","c":null,"x-expires":"1h"}`},
 		{"policies: [{name: p, pattern: a, definition: {ha-mode: exactly, ha-params: '2'}}]", "definition", `{"ha-mode":"exactly","ha-params":2}`},
 		{shovelWith + `{src-queue: 1001, src-prefetch-count: "5", dest-queue-args: {x-expires: 1s}}`, "value", `{"dest-queue-args":{"x-expires":1000},"src-prefetch-count":5,"src-queue":"1001"}`},
