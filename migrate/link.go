@@ -69,7 +69,7 @@ func dial(ctx context.Context, b broker, vhost string) (*link, error) {
 	l.conn, err = amqpdial.Dial(b.url, amqp.Config{
 		Vhost: vhost, Heartbeat: heartbeat, Dial: connect,
 		Properties: amqp.Table{"product": "amqpd migrate", "connection_name": "amqpd migrate", "amqpd.moved": true},
-	})
+	}, nil)
 	if err != nil {
 		return nil, l.explain(err)
 	}

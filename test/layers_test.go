@@ -96,6 +96,7 @@ var layers = []layer{
 	{"store", 1, []string{"golang.org/x/sync/semaphore"}},
 	{"store/internal/permuted", 0, nil},
 	{"internal/queuename", 0, nil},
+	{"internal/messagejson", 0, []string{"golang.org/x/text/"}},
 	{"internal/amqpdial", 0, []string{"github.com/rabbitmq/amqp091-go"}},
 	{"audit", 1, nil},
 	{"internal/plugins", 2, nil},

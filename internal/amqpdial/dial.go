@@ -15,8 +15,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Dial is amqp.DialConfig for a config that has a Dial function, and no TLSClientConfig.
-func Dial(address string, config amqp.Config) (*amqp.Connection, error) {
+// Dial is amqp.DialConfig for a config that has a Dial function, and no TLSClientConfig. originals may be nil.
+func Dial(address string, config amqp.Config, originals *Originals) (*amqp.Connection, error) {
 	uri, err := amqp.ParseURI(address)
 	if err != nil {
 		return nil, err
@@ -39,14 +39,14 @@ func Dial(address string, config amqp.Config) (*amqp.Connection, error) {
 			return nil, err
 		}
 		if secure == nil {
-			return newFrameReader(socket), nil
+			return newFrameReader(newFrameWriter(socket), originals), nil
 		}
 		client := tls.Client(socket, secure)
 		if err := client.Handshake(); err != nil {
 			_ = socket.Close()
 			return nil, err
 		}
-		return newFrameReader(client), nil
+		return newFrameReader(newFrameWriter(client), originals), nil
 	}
 	return amqp.DialConfig(address, config)
 }

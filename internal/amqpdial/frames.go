@@ -22,14 +22,15 @@ const (
 // frameReader is a connection that rewrites the content headers which it reads, and passes all other bytes on as they come.
 type frameReader struct {
 	net.Conn
-	in      *bufio.Reader
-	header  []byte // the last content header frame
-	unread  []byte // the end of header that Read has not returned yet
-	passing int64  // how many bytes of another frame are still to come
+	in        *bufio.Reader
+	originals *Originals // nil if nobody wants them
+	header    []byte     // the last frame that was read whole
+	unread    []byte     // the end of header that Read has not returned yet
+	passing   int64      // how many bytes of another frame are still to come
 }
 
-func newFrameReader(conn net.Conn) *frameReader {
-	return &frameReader{Conn: conn, in: bufio.NewReaderSize(conn, 64<<10)}
+func newFrameReader(conn net.Conn, originals *Originals) *frameReader {
+	return &frameReader{Conn: conn, originals: originals, in: bufio.NewReaderSize(conn, 64<<10)}
 }
 
 // Read implements io.Reader.
@@ -49,14 +50,17 @@ func (r *frameReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// beginFrame looks at the next frame, and reads all of it if it is a content header.
+// beginFrame looks at the next frame, and reads all of it if it is a content header, or a method that
+// may begin a delivery whose original is wanted.
 func (r *frameReader) beginFrame() error {
 	start, err := r.in.Peek(frameStart)
 	if err != nil {
 		return err
 	}
 	size := frameStart + int64(binary.BigEndian.Uint32(start[3:])) + 1 // a frame ends with one more byte
-	if start[0] != byte(amqp.FrameHeader) || size > maxHeaderFrame {
+	kind := start[0]
+	wanted := kind == byte(amqp.FrameHeader) || (kind == byte(amqp.FrameMethod) && r.originals != nil)
+	if !wanted || size > maxHeaderFrame {
 		r.passing = size
 		return nil
 	}
@@ -64,7 +68,13 @@ func (r *frameReader) beginFrame() error {
 	if _, err := io.ReadFull(r.in, r.header); err != nil {
 		return err
 	}
-	rewriteHeaders(r.header[frameStart : size-1])
+	payload := r.header[frameStart : size-1]
+	if kind == byte(amqp.FrameHeader) {
+		rewriteHeaders(payload)
+	}
+	if r.originals != nil {
+		r.originals.note(kind, payload)
+	}
 	r.unread = r.header
 	return nil
 }

@@ -39,7 +39,8 @@ const amqpURLHint = "name the AMQP port with --url amqp://user:password@host:567
 // session is an AMQP connection to a broker.
 type session struct {
 	*amqp.Connection
-	socket net.Conn
+	socket    net.Conn
+	originals *amqpdial.Originals // nil without --json
 }
 
 // close ends the connection. It does not wait long, because a broker that blocks publishers does not answer.
@@ -212,6 +213,9 @@ func (c *call) dial(address string) (*session, error) {
 // handshake opens a socket with dial, and logs in. Without logins it uses the user in the URL.
 func (c *call) handshake(address string, logins []amqp.Authentication, dial func(network, address string) (net.Conn, error)) (*session, error) {
 	s := &session{}
+	if c.json {
+		s.originals = new(amqpdial.Originals)
+	}
 	config := amqp.Config{
 		SASL:  logins,
 		Vhost: c.vhost,
@@ -227,7 +231,7 @@ func (c *call) handshake(address string, logins []amqp.Authentication, dial func
 		},
 	}
 	var err error
-	s.Connection, err = amqpdial.Dial(address, config)
+	s.Connection, err = amqpdial.Dial(address, config, s.originals)
 	if err != nil {
 		return nil, inWords(err)
 	}

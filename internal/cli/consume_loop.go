@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"syscall"
@@ -12,6 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/messagejson"
 	"amqpd/internal/terminal"
 )
 
@@ -241,7 +243,7 @@ func (k *consumer) format(d *amqp.Delivery) error {
 	batch := &k.output.batch
 	switch {
 	case k.json:
-		if err := writeJSON(batch, d); err != nil {
+		if err := k.writeJSON(batch, d); err != nil {
 			return err
 		}
 	case terminal.Is(k.out):
@@ -284,4 +286,15 @@ func (k *consumer) settle() error {
 	err := k.ch.Close() // also returns nil if the channel has already failed
 	<-k.ch.closed
 	return cmp.Or(k.ch.reason, inWords(err))
+}
+
+// writeJSON writes a delivery as one line.
+func (k *consumer) writeJSON(to io.Writer, d *amqp.Delivery) error {
+	properties, err := k.session.originals.Take(d.DeliveryTag)
+	if err != nil {
+		return err
+	}
+	return messagejson.Write(to, &messagejson.Message{
+		Exchange: d.Exchange, RoutingKey: d.RoutingKey, Redelivered: d.Redelivered, Properties: properties, Body: d.Body,
+	})
 }

@@ -6,17 +6,14 @@ import (
 	"io"
 	"testing"
 
-	amqp "github.com/rabbitmq/amqp091-go"
+	"amqpd/amqp"
+	"amqpd/internal/messagejson"
 )
 
-// asJSON prints a message that was parsed, as if it had been delivered.
+// asJSON prints a message that was parsed.
 func asJSON(t *testing.T, m outgoing) []byte {
 	var line bytes.Buffer
-	err := writeJSON(&line, &amqp.Delivery{
-		RoutingKey: m.key, Body: m.Body, Headers: m.Headers, ContentType: m.ContentType, ContentEncoding: m.ContentEncoding,
-		DeliveryMode: m.DeliveryMode, Priority: m.Priority, CorrelationId: m.CorrelationId, ReplyTo: m.ReplyTo, Expiration: m.Expiration,
-		MessageId: m.MessageId, Timestamp: m.Timestamp, Type: m.Type, UserId: m.UserId, AppId: m.AppId,
-	})
+	err := messagejson.Write(&line, &m)
 	if err != nil || bytes.Count(line.Bytes(), []byte("\n")) != 1 {
 		t.Fatalf("%+v is printed as %q: %v", m, &line, err)
 	}
@@ -43,6 +40,7 @@ var invalidMessages = []string{
 	`{"payload":"","properties":{"headers":{"a":{"b":1}}}}`, `{"payload":"","properties":{"headers":{"a":{"int8":1,"int16":1}}}}`,
 	`{"payload":"","properties":{"headers":{"a":[{"uint8":-1}]}}}`, `{"payload":"","properties":{"headers":{"a":9223372036854775808}}}`,
 	`{"payload":"","properties":{"headers":{"a":{"float32":1e99}}}}`, `{"payload":"","properties":{"headers":{"a":{"decimal":[1]}}}}`,
+	`{"payload":"","properties":{"headers":{"a":{"float64":"NaN"}}}}`, `{"payload":"","properties":{"headers":{"a":{}}}}`,
 	`{"payload":"","properties":{"headers":{"a":{"bytes":1}}}}`, `{"payload":"","properties":{"headers":{"a":{"table":[]}}}}`,
 }
 
@@ -59,13 +57,14 @@ func FuzzJSON(f *testing.F) {
 	for _, text := range invalidMessages {
 		f.Add([]byte(text))
 	}
-	f.Add([]byte(binaryPrefix + "AA=="))
+	f.Add([]byte("amqpd-base64:AA=="))
 	f.Add([]byte(`{"payload":"/w==","payload_encoding":"base64","routing_key":"k","properties":{"timestamp":0,"type":"amqpd-base64:/w==","headers":{` +
-		`"a":[1,1.5,null,true,{"float32":"NaN"},{"float64":-0},{"decimal":[314,2]},{"timestamp":5},{"bytes":"AA=="},{"table":{"b":{"uint16":1}}}]}}}`))
+		`"a":[1,1.5,null,true,{"float32":1.5},{"float64":-0},{"decimal":[314,2]},{"timestamp":5},{"bytes":"AA=="},{"table":{"b":{"uint16":1}}}]}}}`))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		short := string(data[:min(len(data), maxShortString)])
-		back, err := parseJSON(asJSON(t, outgoing{amqp.Publishing{Body: data, MessageId: short, Headers: amqp.Table{short: string(data)}}, short}))
-		if err != nil || !bytes.Equal(back.Body, data) || back.key != short || back.MessageId != short || back.Headers[short] != string(data) {
+		headers := amqp.Table{{Key: short, Value: amqp.LongStr(string(data))}}
+		back, err := parseJSON(asJSON(t, outgoing{RoutingKey: short, Body: data, Properties: amqp.PropertyList{MessageID: short, Headers: headers}}))
+		if err != nil || !bytes.Equal(back.Body, data) || back.RoutingKey != short || back.Properties.MessageID != short || !back.Properties.Headers.Equal(headers) {
 			t.Fatalf("%q comes back as %+v: %v", data, back, err)
 		}
 
@@ -73,7 +72,7 @@ func FuzzJSON(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := m.Headers.Validate(); err != nil {
+		if err := m.Properties.Check(); err != nil {
 			t.Fatal(err)
 		}
 		line := asJSON(t, m)

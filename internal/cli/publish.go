@@ -5,20 +5,24 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
-	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"amqpd/amqp"
+	"amqpd/internal/messagejson"
 	"amqpd/internal/terminal"
 	"amqpd/internal/units"
 )
 
 var exchanges = kind{"exchange", "exchanges", "amqpd exchange list"}
+
+// transientMode is the delivery mode that --transient sets.
+const transientMode = 1
 
 // publishOptions holds the flags of amqpd publish.
 type publishOptions struct {
@@ -26,22 +30,22 @@ type publishOptions struct {
 	exchange, file string
 	headers        []string
 	transient      bool
-	properties     amqp.Publishing
+	properties     amqp.PropertyList
 }
 
 // textProperties lists the properties that a flag sets to a text.
 var textProperties = []struct {
 	flag, usage string
-	field       func(*amqp.Publishing) *string
+	field       func(*amqp.PropertyList) *string
 }{
-	{"content-type", "the MIME `type` of the body, such as application/json", func(p *amqp.Publishing) *string { return &p.ContentType }},
-	{"content-encoding", "the `encoding` of the body, such as gzip", func(p *amqp.Publishing) *string { return &p.ContentEncoding }},
-	{"expiration", "let the message expire after a `time`, such as 30s; a plain number means milliseconds", func(p *amqp.Publishing) *string { return &p.Expiration }},
-	{"message-id", "the message's `ID`", func(p *amqp.Publishing) *string { return &p.MessageId }},
-	{"correlation-id", "the `ID` that ties a reply to its request", func(p *amqp.Publishing) *string { return &p.CorrelationId }},
-	{"reply-to", "the `queue` for a reply", func(p *amqp.Publishing) *string { return &p.ReplyTo }},
-	{"type", "the message's type, by `name`", func(p *amqp.Publishing) *string { return &p.Type }},
-	{"app-id", "the sending application, by `name`", func(p *amqp.Publishing) *string { return &p.AppId }},
+	{"content-type", "the MIME `type` of the body, such as application/json", func(p *amqp.PropertyList) *string { return &p.ContentType }},
+	{"content-encoding", "the `encoding` of the body, such as gzip", func(p *amqp.PropertyList) *string { return &p.ContentEncoding }},
+	{"expiration", "let the message expire after a `time`, such as 30s; a plain number means milliseconds", func(p *amqp.PropertyList) *string { return &p.Expiration }},
+	{"message-id", "the message's `ID`", func(p *amqp.PropertyList) *string { return &p.MessageID }},
+	{"correlation-id", "the `ID` that ties a reply to its request", func(p *amqp.PropertyList) *string { return &p.CorrelationID }},
+	{"reply-to", "the `queue` for a reply", func(p *amqp.PropertyList) *string { return &p.ReplyTo }},
+	{"type", "the message's type, by `name`", func(p *amqp.PropertyList) *string { return &p.Type }},
+	{"app-id", "the sending application, by `name`", func(p *amqp.PropertyList) *string { return &p.AppID }},
 }
 
 func publishCommand() *cobra.Command {
@@ -110,10 +114,10 @@ func (o *publishOptions) run(c *call, args []string) error {
 			return m, err
 		}
 		if len(args) > 0 {
-			m.key = args[0]
+			m.RoutingKey = args[0]
 		}
 		notes.removeRouting(&m)
-		o.apply(&m.Publishing)
+		o.apply(&m.Properties)
 		notes.count(&m)
 		return m, nil
 	})
@@ -160,14 +164,13 @@ func (o *publishOptions) parseExpiration() error {
 }
 
 func (o *publishOptions) parseHeaders() error {
-	o.properties.Headers = amqp.Table{}
 	for _, header := range o.headers {
 		name, text, found := strings.Cut(header, "=")
 		name, isJSON := strings.CutSuffix(name, ":")
 		if !found || name == "" {
 			return fmt.Errorf("--header %q must be of the form name=text, or name:=5 for a number", header)
 		}
-		var value any = text
+		value := amqp.LongStr(text)
 		err := checkLength("its name", name)
 		if err == nil && isJSON {
 			value, err = parseHeaderValue(text)
@@ -175,22 +178,21 @@ func (o *publishOptions) parseHeaders() error {
 		if err != nil {
 			return fmt.Errorf("--header %q: %w", header, err)
 		}
-		o.properties.Headers[name] = value
+		o.properties.Headers = o.properties.Headers.With(name, value)
 	}
 	return nil
 }
 
 // parseHeaderValue reads a value in the JSON form of headers.
-func parseHeaderValue(text string) (any, error) {
-	var value any
-	if !json.Valid([]byte(text)) || newStrictDecoder(strings.NewReader(text)).Decode(&value) != nil {
-		return nil, errors.New("the value after := is no JSON")
+func parseHeaderValue(text string) (amqp.Value, error) {
+	if !json.Valid([]byte(text)) || !utf8.ValidString(text) {
+		return amqp.Value{}, errors.New("the value after := is no JSON")
 	}
-	return decodeValue(value)
+	return messagejson.ParseValue([]byte(text))
 }
 
 // apply sets the properties that the flags give. They override those that --json has read.
-func (o *publishOptions) apply(m *amqp.Publishing) {
+func (o *publishOptions) apply(m *amqp.PropertyList) {
 	for _, p := range textProperties {
 		if text := *p.field(&o.properties); text != "" {
 			*p.field(m) = text
@@ -198,14 +200,13 @@ func (o *publishOptions) apply(m *amqp.Publishing) {
 	}
 	if o.flags.Changed("priority") {
 		m.Priority = o.properties.Priority
+		m.Present |= amqp.FlagPriority
 	}
 	if o.transient {
-		m.DeliveryMode = amqp.Transient
+		m.DeliveryMode = transientMode
 	}
-	if m.Headers == nil {
-		m.Headers = o.properties.Headers
-	} else {
-		maps.Copy(m.Headers, o.properties.Headers)
+	for _, header := range o.properties.Headers {
+		m.Headers = m.Headers.With(header.Key, header.Value)
 	}
 }
 

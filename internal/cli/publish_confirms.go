@@ -11,6 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
+	"amqpd/internal/amqpdial"
 	"amqpd/internal/terminal"
 )
 
@@ -125,7 +126,7 @@ func (p *publisher) send(next messageReader, ended <-chan struct{}) {
 		if !p.admit() {
 			return
 		}
-		confirm, err := p.ch.PublishWithDeferredConfirm(p.exchange, m.key, true, false, m.Publishing)
+		confirm, err := p.ch.PublishWithDeferredConfirm(p.exchange, m.RoutingKey, true, false, amqpdial.Exact(&m.Properties, m.Body))
 		if err != nil {
 			p.stop(p.ch.explain(err))
 			return

@@ -10,7 +10,8 @@ import (
 	"os"
 	"strings"
 
-	amqp "github.com/rabbitmq/amqp091-go"
+	"amqpd/amqp"
+	"amqpd/internal/messagejson"
 
 	"amqpd/textfile"
 )
@@ -32,13 +33,10 @@ var errTooLarge = errors.New("it is larger than 512 MiB, which no broker accepts
 var errOnlyCR = errors.New(`the input has only CR between its lines; convert it with tr '\r' '\n', or use --file to send it as one message`)
 
 // outgoing is a message to publish.
-type outgoing struct {
-	amqp.Publishing
-	key string
-}
+type outgoing = messagejson.Message
 
 func persistent(body []byte) outgoing {
-	return outgoing{Publishing: amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}}
+	return outgoing{Properties: amqp.PropertyList{DeliveryMode: messagejson.Persistent}, Body: body}
 }
 
 // messageReader returns the next message of the input, or io.EOF at its end. A body is valid until the next call.
@@ -154,14 +152,14 @@ func readLines(input io.Reader) messageReader {
 // readJSON returns each JSON object of the input as a message. An object may span lines, and objects may stand in arrays.
 func readJSON(input io.Reader) messageReader {
 	limited := &jsonLimiter{in: bufio.NewReaderSize(input, pieceSize)}
-	objects := jsonObjects{Decoder: newStrictDecoder(limited)}
+	objects := jsonObjects{Decoder: messagejson.NewDecoder(limited)}
 	number := 0
 	return func() (m outgoing, err error) {
 		number++
 		limited.used = 0
 		err = objects.seek()
 		if err == nil {
-			m, err = decodeMessage(objects.Decoder)
+			m, err = messagejson.Read(objects.Decoder)
 		}
 		switch {
 		case err == nil:
@@ -192,7 +190,7 @@ func (d *jsonObjects) seek() error {
 			return nil
 		}
 		if _, err := d.Token(); err != nil {
-			return explainJSON(err)
+			return messagejson.Explain(err)
 		}
 		d.inArray = atStart
 	}

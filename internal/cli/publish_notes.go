@@ -40,17 +40,16 @@ func (c *call) queueDrops(queue string) *queueDrops {
 
 // removeRouting removes the headers with which a saved message would reach further queues, beside those of the command line.
 func (n *publishNotes) removeRouting(m *outgoing) {
-	before := len(m.Headers)
-	delete(m.Headers, "CC")
-	delete(m.Headers, "BCC")
-	if len(m.Headers) < before {
+	kept := m.Properties.Headers.Without("CC").Without("BCC")
+	if len(kept) < len(m.Properties.Headers) {
+		m.Properties.Headers = kept
 		n.rerouted.Add(1)
 	}
 }
 
 // count notes a message as it is sent.
 func (n *publishNotes) count(m *outgoing) {
-	if _, hasKey := m.Headers["x-deduplication-header"]; hasKey {
+	if _, hasKey := m.Properties.Headers.Get("x-deduplication-header"); hasKey {
 		n.keyed.Add(1)
 	}
 }
