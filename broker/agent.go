@@ -37,11 +37,12 @@ type Agent struct {
 	who   Actor
 }
 
-// agentPublish tracks the remote queues of an agent's publish. An agent does not wait for a node
+// agentPublish tracks what the queues do with an agent's publish. An agent does not wait for a node
 // that is down.
 type agentPublish struct {
-	sentTo []*queueRef // remote queues that it was forwarded to
-	missed bool        // a target queue's node was down
+	sentTo      []*queueRef // remote queues that it was forwarded to
+	missed      bool        // a target queue's node was down
+	duplicateIn []string    // queues on this node that dropped it as a duplicate
 }
 
 // As returns an agent for who.User; the audit log names who. The error is 404 if the virtual host does
@@ -249,6 +250,10 @@ type Publishing struct {
 	Routed  bool // the message reached a queue
 	Refused bool // the message was nacked, for example by a full queue
 	Away    bool // the node of a target queue is down
+	// DuplicateIn names the queues on this node that have confirmed the message, and dropped it because they know its key.
+	DuplicateIn []string
+	// MaybeDuplicateIn names the target queues on other nodes that deduplicate. Their confirms do not say what they did.
+	MaybeDuplicateIn []string
 }
 
 // Publish publishes a message as mandatory and waits for its confirm: on return, every target queue
@@ -291,10 +296,20 @@ func (a *Agent) Publish(m Message) (p Publishing, err error) {
 			return nil
 		}
 		p = ch.publishOutcome()
-		p.Away = ch.c.agent.missed
+		p.Away, p.DuplicateIn = ch.c.agent.missed, ch.c.agent.duplicateIn
+		for _, q := range ch.c.agent.sentTo {
+			if q.deduplicates() {
+				p.MaybeDuplicateIn = append(p.MaybeDuplicateIn, q.name)
+			}
+		}
 		return nil
 	})
 	return p, err
+}
+
+func (r *queueRef) deduplicates() bool {
+	s, _ := r.settings()
+	return s.Deduplicate
 }
 
 // pendingRemoteAcks returns the acks from other nodes that the channel's only publish waits for, or

@@ -23,8 +23,9 @@ func (r *queueRef) dropsHead() bool {
 	return queue.DropsHead(&s)
 }
 
-// HasUnguardedTransfers reports whether the named node runs release 0.9.0, whose transfers push messages out of full queues.
-func (b *Broker) HasUnguardedTransfers(node string) bool {
+// RunsEarlierRelease reports whether the named node runs release 0.9.0. That release's transfers push messages out of full
+// queues, for example.
+func (b *Broker) RunsEarlierRelease(node string) bool {
 	return !b.node.Allows(peer.FeatureAfter090) && slices.Contains(b.node.Lacking(peer.FeatureAfter090), node)
 }
 

@@ -38,6 +38,7 @@ var browseInputs = slices.Concat([]input{
 	{name: "truncate", kind: "integer", doc: "Maximum bytes of each body; default 50000"},
 	{name: "encoding", kind: "string", doc: "The encoding of bodies", choices: []string{"auto", "base64"}},
 	contentHeaderInput,
+	exactInput,
 }, filterInputs)
 
 var stateInput = input{name: "state", kind: "string", doc: "Only messages in this state", choices: []string{"all", "ready", "unacknowledged", "delayed", "prepared"}}
@@ -76,6 +77,8 @@ func getBrowse(c *call) error {
 	if err != nil {
 		return err
 	}
+	truncate := query.MaxBody
+	query.MaxBody = c.bodyLimit(truncate)
 	page, err := a.Browse(query)
 	if err != nil {
 		return readError(err)
@@ -87,7 +90,11 @@ func getBrowse(c *call) error {
 	head := object{{Key: "total", Value: integer(page.Total)}, {Key: "examined", Value: integer(page.Examined)}, {Key: "cursor", Value: cursor}}
 	return c.respondPage(head, len(page.Messages), func(i int) object {
 		msg := &page.Messages[i]
-		return c.withContentHeader(browsedObject(msg, encoding), &msg.Properties, uint64(msg.Size))
+		var exact object
+		if !msg.Unreadable {
+			exact = c.takeExact(&msg.Message, truncate)
+		}
+		return append(c.withContentHeader(browsedObject(msg, encoding), &msg.Properties, uint64(msg.Size)), exact...)
 	})
 }
 

@@ -24,6 +24,8 @@
 //	                                │
 //	                              Accept, Content-Type                   http_negotiate.go
 //	                                │
+//	                              If-Match, max-messages                 conditions.go
+//	                                │
 //	                              handler(call)                          one file per resource
 //	                                ├─ body, query                       http_body.go, http_call.go
 //	                                ├─ Broker.Apply(command)             changes definitions

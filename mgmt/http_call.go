@@ -27,14 +27,15 @@ type call struct {
 	user          auth.User // the caller; empty on an open route
 	tags          auth.Tags
 	loginFailed   bool
-	isOperator    bool            // the caller is the local operator, not a user
-	session       *sessionID      // the caller's session; nil for password logins
-	presented     credentials     // what the caller logged in with
-	enterable     map[string]bool // if set, the virtual hosts that the caller may use
-	definitions   *meta.View      // snapshot taken on first use
-	taken         reservation     // memory reserved for the body
-	hasTurn       bool            // see http_cpu.go
-	isLive        bool            // it computes a live topic, whose use of the CPUs has limits of its own
+	isOperator    bool               // the caller is the local operator, not a user
+	session       *sessionID         // the caller's session; nil for password logins
+	presented     credentials        // what the caller logged in with
+	enterable     map[string]bool    // if set, the virtual hosts that the caller may use
+	definitions   *meta.View         // snapshot taken on first use
+	taken         reservation        // memory reserved for the body
+	hasTurn       bool               // see http_cpu.go
+	version       func(*call) string // returns the present version of the object, if the request names one; see conditions.go
+	isLive        bool               // it computes a live topic, whose use of the CPUs has limits of its own
 }
 
 // path returns a decoded path variable, which the route must declare.
@@ -100,7 +101,7 @@ func (c *call) vhost() (*meta.Vhost, error) {
 // apply changes the definitions on behalf of the caller. When it returns, the change is durable and in
 // effect, and view reflects it.
 func (c *call) apply(command meta.Command) error {
-	err := c.s.broker.ApplyFor(c.requester(), command)
+	err := c.ifUnchanged(func() error { return c.s.broker.ApplyFor(c.requester(), command) })
 	c.definitions = nil
 	return err
 }

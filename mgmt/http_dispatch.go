@@ -140,6 +140,9 @@ func (s *Server) dispatch(c *call, path string) error {
 	if c.isWrite() {
 		c.catchUp()
 		defer s.nodes.Stale()
+		if err := c.checkConditions(); err != nil {
+			return err
+		}
 		return c.route.handle(c)
 	}
 	err := c.route.handle(c)

@@ -19,7 +19,7 @@ const (
 )
 
 // single responds with one row, filtered by columns=.
-func single[T any](c *call, s shape.Of[T], row T) error { return c.item(s.Row(row)) }
+func single[T any](c *call, s shape.Of[T], row T) error { return c.item(withVersion(c, s).Row(row)) }
 
 // items responds with all rows, in the given order or as sort= requests. Paging parameters are ignored
 // (management-api §4).
@@ -31,7 +31,7 @@ func items[T any](c *call, s shape.Of[T], rows []T) error {
 		return err
 	}
 	cols := shape.ParseColumns(c.query("columns"))
-	return c.respond(http.StatusOK, func(e *encoder) { writeRows(e, s, rows, cols) })
+	return c.respond(http.StatusOK, func(e *encoder) { writeRows(e, withVersion(c, s), rows, cols) })
 }
 
 // paged is like items, but supports filtering with name= and paging with page= (management-api §4).

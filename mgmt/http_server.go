@@ -113,12 +113,13 @@ type Server struct {
 	recorder     recordWorker // writes the beginning and the end of findings to the trail
 	trail        *audit.Trail
 
-	http     *http.Server
-	proxy    *httputil.ReverseProxy // to other nodes
-	proxied  *cluster.Listener      // accepts requests proxied by other nodes
-	stopping chan struct{}          // closed when Stop begins; ends the event streams
-	sampling sync.Once              // starts the sampler
-	running  sync.WaitGroup         // the sampler's goroutine
+	http      *http.Server
+	proxy     *httputil.ReverseProxy // to other nodes
+	proxied   *cluster.Listener      // accepts requests proxied by other nodes
+	stopping  chan struct{}          // closed when Stop begins; ends the event streams
+	versioned sync.Mutex             // held while a write that names a version checks it and is applied
+	sampling  sync.Once              // starts the sampler
+	running   sync.WaitGroup         // the sampler's goroutine
 }
 
 // New returns a server for o.Broker. Until Serve is called, it serves only other nodes.

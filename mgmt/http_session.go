@@ -1,8 +1,10 @@
 package mgmt
 
 import (
+	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"amqpd/broker"
@@ -29,6 +31,36 @@ import (
 
 const sessionCookie = "auth"
 
+// shownUserHeader names, percent-encoded, the user whom a page shows as logged in. All tabs of a browser share the cookie, so
+// after a login in another tab the page would otherwise act as somebody else.
+const shownUserHeader = "X-Amqpd-Shown-User"
+
+// cookieNames returns the names of the session cookie, the preferred one last. A browser sends a cookie to all ports of a
+// host, so a login to a second broker on that host replaces the cookie auth. Each port therefore has a cookie of its own too.
+func (c *call) cookieNames() []string {
+	_, port, err := net.SplitHostPort(c.r.Host)
+	if err != nil {
+		port = "default"
+	}
+	return []string{sessionCookie, sessionCookie + "-" + port}
+}
+
+// cookie returns the request's session cookie.
+func (c *call) cookie() (*http.Cookie, error) {
+	for _, name := range slices.Backward(c.cookieNames()) {
+		if cookie, err := c.r.Cookie(name); err == nil {
+			return cookie, nil
+		}
+	}
+	return nil, http.ErrNoCookie
+}
+
+// showsOther reports whether the page that sends the request shows another user than this one.
+func (c *call) showsOther(user string) bool {
+	shown, err := url.PathUnescape(c.r.Header.Get(shownUserHeader))
+	return err != nil || (shown != "" && shown != user)
+}
+
 // watchUsers ends the sessions of users who are deleted or get another password, until stop is called.
 func (s *Server) watchUsers() (stop func()) {
 	return s.broker.Watch(func(e broker.Event) {
@@ -40,7 +72,7 @@ func (s *Server) watchUsers() (stop func()) {
 
 // resume authenticates the call by its cookie, if the session is valid and the request is same-origin.
 func (c *call) resume() bool {
-	cookie, err := c.r.Cookie(sessionCookie)
+	cookie, err := c.cookie()
 	if err != nil || !c.ownOrigin() {
 		return false
 	}
@@ -51,6 +83,10 @@ func (c *call) resume() bool {
 		u, found = c.resumeOutside(cookie.Value, sealed, login)
 	}
 	if !found || c.s.restrictions.NoPasswords && !u.Outside.ByToken() { // another node may have taken a password
+		c.session = nil
+		return false
+	}
+	if c.showsOther(u.Name) {
 		c.session = nil
 		return false
 	}
@@ -117,7 +153,7 @@ func (c *call) beginSession() {
 // deleteLogin handles DELETE /api/login. It does nothing without a session, and rejects requests from
 // other origins.
 func deleteLogin(c *call) error {
-	if _, err := c.r.Cookie(sessionCookie); err != nil {
+	if _, err := c.cookie(); err != nil {
 		return c.noContent()
 	}
 	if !c.ownOrigin() {
@@ -135,10 +171,12 @@ func deleteLogin(c *call) error {
 
 // setCookie sets the session cookie. A negative age deletes it.
 func (c *call) setCookie(token string, age int) {
-	http.SetCookie(c.w, &http.Cookie{
-		Name: sessionCookie, Value: token, Path: "/", MaxAge: age,
-		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.secure(),
-	})
+	for _, name := range c.cookieNames() {
+		http.SetCookie(c.w, &http.Cookie{
+			Name: name, Value: token, Path: "/", MaxAge: age,
+			HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: c.secure(),
+		})
+	}
 }
 
 // secure reports whether the browser uses TLS.

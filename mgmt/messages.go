@@ -37,33 +37,50 @@ func postPublish(c *call) error {
 	if msg.Body, err = b.payload(); err != nil {
 		return err
 	}
-	if size := len(b["properties"]); size > policy.MaxBody {
-		return errBodyTooLarge
-	} else if size > smallBody {
-		if err := c.takeBody(int64(size) * decodeFactor); err != nil {
-			return err
-		}
+	if err := c.affordProperties(b); err != nil {
+		return err
 	}
 	if msg.Properties, err = messageProperties(b["properties"]); err != nil {
 		return err
 	}
+	p, err := c.publish(a, msg)
+	if err != nil {
+		return err
+	}
+	return c.item(obj(m("routed", boolean(p.Routed))))
+}
+
+// affordProperties reserves the memory that it takes to decode the properties of a message.
+func (c *call) affordProperties(b body) error {
+	size := len(b["properties"])
+	switch {
+	case size > policy.MaxBody:
+		return errBodyTooLarge
+	case size > smallBody:
+		return c.takeBody(int64(size) * decodeFactor)
+	}
+	return nil
+}
+
+// publish publishes a message within the caller's quotas. It fails unless every queue has confirmed the message.
+func (c *call) publish(a *broker.Agent, msg broker.Message) (p broker.Publishing, err error) {
 	ctx, cancel := context.WithTimeout(c.r.Context(), quotaTimeout)
 	defer cancel()
 	if err := a.AwaitQuotas(ctx, &msg); errors.Is(err, broker.ErrQuota) {
-		return &apiError{http.StatusTooManyRequests, "quota", str(err.Error())}
+		return p, &apiError{http.StatusTooManyRequests, "quota", str(err.Error())}
 	} else if err != nil {
-		return messageError(err)
+		return p, messageError(err)
 	}
-	p, err := a.Publish(msg)
+	p, err = a.Publish(msg)
 	switch {
 	case err != nil:
-		return messageError(err)
+		return p, messageError(err)
 	case p.Away:
-		return badRequest("rejected Unable to publish message. The node of a queue is down or inaccessible.")
+		return p, badRequest("rejected Unable to publish message. The node of a queue is down or inaccessible.")
 	case p.Refused:
-		return badRequest("rejected Unable to publish message. Check queue limits.")
+		return p, badRequest("rejected Unable to publish message. Check queue limits.")
 	}
-	return c.item(obj(m("routed", boolean(p.Routed))))
+	return p, nil
 }
 
 // agentError converts a failure to obtain an agent to the API error of publish and get.
@@ -159,14 +176,15 @@ func postGet(c *call) error {
 	if err != nil {
 		return agentError(err)
 	}
-	messages, err := a.GetMessages(c.path("queue"), int(max(min(count, maxGet), 0)), int(max(truncate, -1)), how)
+	messages, err := a.GetMessages(c.path("queue"), int(max(min(count, maxGet), 0)), c.bodyLimit(int(max(truncate, -1))), how)
 	if err != nil {
 		return readError(err)
 	}
 	return c.respond(http.StatusOK, func(out *encoder) {
 		out.Begin('[')
 		for i := range messages {
-			out.Element(of(messageObject(&messages[i], encoding)), nil)
+			exact := c.takeExact(&messages[i], int(truncate))
+			out.Element(of(append(messageObject(&messages[i], encoding), exact...)), nil)
 		}
 		out.End(']')
 	})

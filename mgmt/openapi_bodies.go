@@ -69,6 +69,16 @@ var messageBodies = []requestBody{
 			"properties":{"delivery_mode":2,"content_type":"text/plain","headers":{"shop":7}}}`,
 	},
 	{
+		routes: []string{"POST /api/exchanges/{vhost}/{exchange}/messages"},
+		members: []input{
+			{name: "routing_key", kind: "string", doc: "The routing key; for amq.default, the name of a queue"},
+			{name: "payload", kind: "string", doc: "The message's body", required: true},
+			{name: "payload_encoding", kind: "string", doc: "How payload is written", choices: []string{"string", "base64"}},
+			{name: "properties", kind: "object", doc: "The message's properties; a header can name its type", members: propertyInputs},
+		},
+		example: `{"routing_key":"orders.new","payload":"hello","properties":{"headers":{"shop":{"int32":7}}}}`,
+	},
+	{
 		name: "GetMessagesRequest", routes: []string{"POST /api/queues/{vhost}/{queue}/get"},
 		members: []input{
 			{name: "count", kind: "integer", doc: "The maximum number of messages", required: true},

@@ -65,7 +65,7 @@ func TestOpenAPI_Schemas(t *testing.T) {
 	if err := json.Unmarshal(doc.Paths["/api/queues/{vhost}/{queue}/browse"]["get"], &browse); err != nil {
 		t.Fatal(err)
 	}
-	if p := browse.Parameters; len(p) != 7+len(filterFields) || p[0].Name != "limit" || p[0].In != "query" || p[0].Schema.Type != "integer" || len(p[2].Schema.Enum) != 2 {
+	if p := browse.Parameters; len(p) != 8+len(filterFields) || p[0].Name != "limit" || p[0].In != "query" || p[0].Schema.Type != "integer" || len(p[2].Schema.Enum) != 2 {
 		t.Errorf("browse takes %+v", p)
 	}
 	var transfer struct {

@@ -54,7 +54,7 @@ func patchArguments(c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.done(a.SetQueueArguments(q.Name, set, remove))
+	return c.done(c.ifUnchanged(func() error { return a.SetQueueArguments(q.Name, set, remove) }))
 }
 
 // argumentChanges returns the arguments that the request's body sets, and the names of those that it removes.

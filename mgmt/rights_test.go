@@ -50,6 +50,7 @@ var rights = []struct{ who, method, path, body string }{
 	{configurers, "PUT", "/queues/%2F/q/resume", ""},
 	{tenants, "DELETE", "/stream/super-streams/%2F/super", ""},
 	{writers, "POST", "/exchanges/%2F/x/publish", publishToQ},
+	{writers, "POST", "/exchanges/%2F/x/messages", publishToQ},
 	{writers, "DELETE", "/mqtt/retained/%2F/t", ""},
 	{writers, "DELETE", "/mqtt/retained/%2F?prefix=", ""},
 	{readers, "DELETE", "/queues/%2F/q/contents", ""},

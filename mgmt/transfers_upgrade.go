@@ -19,7 +19,7 @@ func onSourceNode(handle handler) handler {
 			return proxied(c)
 		}
 		leader := c.s.nodes.NodeOf(q)
-		if !c.s.broker.HasUnguardedTransfers(leader) {
+		if !c.s.broker.RunsEarlierRelease(leader) {
 			return proxied(c)
 		}
 		if err := c.prepareForEarlierRelease(q, leader); err != nil {

@@ -81,6 +81,7 @@ var requests = map[string]string{
 	"PUT /api/exchanges/{vhost}/{exchange}":                       `{"type":"topic","arguments":{"x-a":$deep}}`,
 	"PATCH /api/queues/{vhost}/{queue}/arguments":                 `{"arguments":{"x-a":$deep}}`,
 	"POST /api/bindings/{vhost}/e/{source}/{type}/{destination}":  `{"routing_key":"$name","arguments":{"x-a":$deep}}`,
+	"POST /api/exchanges/{vhost}/{exchange}/messages":             `{"properties":{"headers":{"a":$deep}},"routing_key":"$name","payload":""}`,
 	"POST /api/exchanges/{vhost}/{exchange}/publish":              `{"properties":{"headers":{"a":$deep}},"routing_key":"$name","payload":"","payload_encoding":"string"}`,
 	"POST /api/queues/{vhost}/{queue}/get":                        `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`,
 	"PUT /api/queues/{vhost}/{queue}/pause":                       emptyBody,
