@@ -85,7 +85,7 @@ func TestCounts_DownloadCorrectAndDelete(t *testing.T) {
 	must.Eventually(t, "the saved messages", func() bool { return n.ready("saved") == 3 })
 
 	p.press("Edit a copy")
-	p.says("These headers are copied too: route")
+	p.holdsValue(`{"table":{"hop":1}}`)
 	p.fits("copy", "")
 	p.fill("Payload", "corrected")
 	p.press("Publish message")

@@ -60,10 +60,10 @@ func TestDeletionFails(t *testing.T) {
 	p.eval(refuseDeletion, new(bool))
 	p.press("Delete user")
 	p.says("What will be lost")
-	asked := p.asked("/api/users/nina")
+	asked := p.asked("/api/users/nina?version=true")
 	p.press("Delete user")
 	p.says("not today")
-	p.wait("the user to be asked about again", func() (bool, string) { return p.asked("/api/users/nina") > asked, "" })
+	p.wait("the user to be asked about again", func() (bool, string) { return p.asked("/api/users/nina?version=true") > asked, "" })
 	p.press("Cancel")
 	p.is("nina")
 }

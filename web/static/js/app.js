@@ -13,9 +13,9 @@ import { find } from './routes.js';
 function View() {
   const route = useRoute();
   const user = useSession();
-  useEffect(() => { if (!user) closeAll(); }, [user]);
+  useEffect(() => closeAll, [user?.name]);
   if (!user) return html`<${Login} />`;
-  return html`<${Shell}><${Current} route=${route} /><//>`;
+  return html`<${Shell} key=${user.name}><${Current} route=${route} /><//>`;
 }
 
 // Current loads a page's module on first use.

@@ -1,8 +1,9 @@
 /** Calls the HTTP API and turns failures into readable errors. */
-import { session, logout } from './session.js';
+import { session, expire, identity } from './session.js';
 import { explain } from './errors.js';
 
 const base = 'api';
+const notRepeated = 'The request is not repeated, and may or may not have arrived. Check that before you send it again.';
 
 /** An error response, or a request that got no response. */
 class ApiError extends Error {
@@ -16,7 +17,7 @@ class ApiError extends Error {
     super(title);
     this.status = status;
     this.reason = reason;
-    this.advice = advice;
+    this.advice = method !== 'GET' && (status === 0 || status === 502) ? `${advice} ${notRepeated}` : advice;
     this.method = method;
     this.path = path;
   }
@@ -43,14 +44,15 @@ export const exchangeName = (name) => name || 'amq.default';
  * Sends one request. Returns the decoded body, or null if there is none.
  * @param {string} method @param {string} path under /api, with its query
  * @param {{body?: *, headers?: Record<string,string>, signal?: AbortSignal, authorization?: string, text?: boolean,
- *   onLines?: (lines: string[]) => void}} [options] onLines receives an endless body as it arrives
+ *   onLines?: (lines: string[]) => void, onResponse?: (response: Response) => void}} [options]
+ * onLines receives an endless body as it arrives; onResponse receives a response that is no error
  */
 export async function request(method, path, options = {}) {
-  const authorization = options.authorization || session()?.authorization;
+  const asker = session();
   // X-Requested-With stops the node from triggering the browser's password dialog.
   /** @type {Record<string,string>} */
-  const headers = { Accept: 'application/json, */*', 'X-Requested-With': 'console', ...options.headers };
-  if (authorization) headers.Authorization = authorization;
+  const headers = { Accept: 'application/json, */*', 'X-Requested-With': 'console', ...identity(), ...options.headers };
+  if (options.authorization) headers.Authorization = options.authorization;
   if (options.body !== undefined) headers['Content-Type'] = 'application/json';
   let response;
   try {
@@ -66,19 +68,27 @@ export async function request(method, path, options = {}) {
   const text = await response.text();
   if (!response.ok) {
     // A late response to an earlier session's request says nothing about the current session.
-    if (response.status === 401 && authorization === session()?.authorization && (text === '' || /Login failed/.test(text))) logout();
+    const isCurrent = asker && asker.name === session()?.name && headers.Authorization === session().authorization;
+    if (response.status === 401 && isCurrent && (text === '' || /Login failed/.test(text))) expire();
     throw new ApiError(response.status, reasonOf(text), method, path);
   }
+  options.onResponse?.(response);
   if (options.text) return text;
-  const hasMessages = text.includes('"payload_bytes"'); // their headers may hold IDs of 64 bits
-  return text === '' ? null : JSON.parse(text, hasMessages ? keepDigits : undefined);
+  // Headers, arguments and policies may hold integers of 64 bits.
+  const hasLongNumbers = /"(payload_bytes|definition|arguments)"/.test(text) && /\d{16}/.test(text);
+  return text === '' ? null : JSON.parse(text, hasLongNumbers ? keepDigits : undefined);
 }
 
-// keepDigits replaces an integer that a Number would round with an object that prints exactly, also as JSON. Browsers
-// that pass no context keep the Number.
-function keepDigits(key, value, context = { source: '' }) {
-  const { source } = context;
-  if (typeof value !== 'number' || Number.isSafeInteger(value) || !/^-?\d+$/.test(source)) return value;
+// keepDigits is a reviver for JSON.parse. Browsers that pass no context keep the Number.
+const keepDigits = (key, value, context) => (typeof value === 'number' && context ? exactNumber(context.source) : value);
+
+/**
+ * Like Number, but an integer that a Number would round becomes an object that prints exactly, also as JSON.
+ * @param {string} source @returns {*}
+ */
+export function exactNumber(source) {
+  const value = Number(source);
+  if (!('rawJSON' in JSON) || Number.isSafeInteger(value) || !/^-?[1-9]\d*$/.test(source)) return value;
   return { valueOf: () => value, toString: () => source, toJSON: () => /** @type {*} */ (JSON).rawJSON(source) };
 }
 
@@ -114,6 +124,19 @@ const word = (x) => (typeof x === 'string' ? x.replaceAll('_', ' ') : isCodes(x)
 
 const entities = { '&lt;': '<', '&gt;': '>', '&amp;': '&', '&quot;': '"', '&#39;': "'" };
 const unescape = (text) => text.replace(/&(lt|gt|amp|quot|#39);/g, (e) => entities[e]);
+
+/**
+ * The headers with which the broker refuses a write, unless the object is still as it was shown.
+ * @param {string} [version] undefined for an object that did not exist @returns {Record<string,string>}
+ */
+export const ifVersion = (version) => (version === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${version}"` });
+
+/** Declares a queue or an exchange, and returns whether it is new. @param {string} path @param {object} body */
+export async function declare(path, body) {
+  let isNew = false;
+  await put(path, body, { onResponse: (response) => { isNew = response.status === 201; } });
+  return isNew;
+}
 
 export const get = (path, options) => request('GET', path, options);
 export const put = (path, body = {}, options) => request('PUT', path, { body, ...options });

@@ -2,7 +2,7 @@
  * Suspends polling of objects that are being deleted. Between the deletion and its response, a poll could
  * only get a 404.
  */
-import { request } from './api.js';
+import { query, request } from './api.js';
 
 /**
  * @typedef {object} Poller keeps one response up to date
@@ -26,16 +26,17 @@ export const isBeingDeleted = (path) => [...inProgress].some((roots) => isUnder(
  * Sends a DELETE. Pollers of the path and of paths below it pause meanwhile. They resume if the deletion
  * fails and stop if it succeeds. A page opened later polls again.
  * @param {string} path
- * @param {{parts?: string[], headers?: Record<string,string>}} [options] parts: other paths that the deletion removes
+ * @param {{parts?: string[], params?: object, headers?: Record<string,string>}} [options]
+ * parts: other paths that the deletion removes; params: the query
  */
-export async function del(path, { parts = [], ...options } = {}) {
+export async function del(path, { parts = [], params = {}, ...options } = {}) {
   const roots = [path, ...parts];
   const concerned = () => [...pollers].filter((p) => isUnder(p.path, roots));
   inProgress.add(roots);
   for (const p of concerned()) p.cancel();
   let gone = false;
   try {
-    await request('DELETE', path, options);
+    await request('DELETE', path + query(params), options);
     gone = true;
   } finally {
     inProgress.delete(roots);

@@ -1,5 +1,5 @@
 /** Reads server-sent events with fetch, which, unlike EventSource, can send the tab's credentials. */
-import { session } from './session.js';
+import { identity } from './session.js';
 
 const silence = 40000; // timeout in ms; the node sends something at least every 15 s
 
@@ -25,8 +25,7 @@ export async function events(path, { signal, after, onEvent }) {
   signal.addEventListener('abort', stop);
   let timer = setTimeout(stop, silence);
   try {
-    const headers = { Accept: 'text/event-stream', 'X-Requested-With': 'console' };
-    if (session()?.authorization) headers.Authorization = session().authorization;
+    const headers = { Accept: 'text/event-stream', 'X-Requested-With': 'console', ...identity() };
     if (after) headers['Last-Event-ID'] = after;
     const response = await fetch(`api${path}`, { headers, signal: own.signal, cache: 'no-store', credentials: 'same-origin' });
     if (!response.ok || !/event-stream/.test(response.headers.get('Content-Type') || '')) throw new Refused(response.status);

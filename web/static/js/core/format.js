@@ -4,7 +4,7 @@ const dash = '–';
 const whole = new Intl.NumberFormat(undefined, { maximumFractionDigits: 0 });
 const tenths = new Intl.NumberFormat(undefined, { minimumFractionDigits: 1, maximumFractionDigits: 1 });
 
-const absent = (n) => n === undefined || n === null || typeof n !== 'number' || Number.isNaN(n);
+const absent = (n) => typeof n?.valueOf() !== 'number' || Number.isNaN(n); // a long integer is an object; see exactNumber
 
 /** @param {number} n */
 export const count = (n) => (absent(n) ? dash : whole.format(n));

@@ -84,7 +84,7 @@ function soon(ms) {
 // the tab is hidden or nobody is logged in.
 function sync() {
   const wanted = [...topics.keys()].sort().slice(0, maxTopics);
-  const key = !session() || document.hidden || kept + wanted.length === 0 ? null : wanted.join('\n');
+  const key = !session() || document.hidden || kept + wanted.length === 0 ? null : [session().name, ...wanted].join('\n');
   if ((current?.key ?? null) === key) return;
   current?.abort.abort();
   current = null;

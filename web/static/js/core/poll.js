@@ -84,8 +84,10 @@ function poller(path, { pace, live, rest = 4, timeout = 0 }, set) {
       beat(null);
     } catch (error) {
       if (stopped || error.name === 'AbortError') return;
+      const isOutage = error.status === 0 || error.status >= 502;
+      if (isOutage && pace) error.advice += ' This page retries automatically.';
       set((old) => ({ data: old.path === path ? old.data : undefined, error, loading: false, path }));
-      beat(error.status === 0 || error.status >= 502 ? error : null);
+      beat(isOutage ? error : null);
     }
     const took = performance.now() - began;
     if (pace && !pushed) timer = setTimeout(next, Math.max(pace, Math.min(took * rest, longestRest)));

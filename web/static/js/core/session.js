@@ -2,31 +2,68 @@
  * The logged-in user. The password is kept only in the memory of the page where it was typed, so that the
  * page survives a restart of the node. After a reload the page relies on the node's session cookie, which
  * scripts cannot read.
+ *
+ * All tabs of a browser share that cookie, so they also share the user's name, through localStorage. In case a tab
+ * has missed a change, its requests name the user that it shows, and the node refuses the cookie of another one.
  */
 import { useState, useEffect } from './dom.js';
 
 const store = 'amqpd.session';
 const listeners = new Set();
-let current = load();
 
-function load() {
+/** What a tab stores when the node no longer knows the cookie. A tab that has the password then gets a new cookie. */
+const cookieLost = { name: '' };
+
+let current = userOf(stored());
+
+function stored() {
   try {
-    const kept = JSON.parse(sessionStorage.getItem(store));
-    return kept && { ...kept, authorization: undefined }; // earlier versions stored it
+    return JSON.parse(localStorage.getItem(store));
   } catch {
     return null;
   }
 }
 
-function change(next) {
+function userOf(shared) {
+  return shared?.name ? shared : null;
+}
+
+function show(next) {
   current = next;
+  for (const listener of listeners) listener(next);
+}
+
+// change shows a user in all tabs.
+function change(next) {
   try {
-    if (next) sessionStorage.setItem(store, JSON.stringify({ ...next, authorization: undefined }));
-    else sessionStorage.removeItem(store);
+    if (next) localStorage.setItem(store, JSON.stringify({ ...next, authorization: undefined }));
+    else localStorage.removeItem(store);
   } catch {
     // Without storage, the session lasts until the page is reloaded.
   }
-  for (const listener of listeners) listener(next);
+  show(userOf(next));
+}
+
+// follow takes over what another tab has stored.
+async function follow() {
+  const [shared, own] = [stored(), current];
+  if (shared?.name === cookieLost.name && own?.authorization) {
+    const response = await remember();
+    if (response?.ok && current === own) change(own);
+    return;
+  }
+  const user = userOf(shared);
+  show(user && { ...user, authorization: user.name === own?.name ? own.authorization : undefined });
+}
+
+window.addEventListener('storage', (e) => {
+  if (e.key === store) follow();
+});
+
+/** The headers that say who sends a request. @returns {Record<string,string>} */
+export function identity() {
+  if (current?.authorization) return { Authorization: current.authorization };
+  return current ? { 'X-Amqpd-Shown-User': encodeURIComponent(current.name) } : {};
 }
 
 /** @returns {{name: string, tags: string[], authorization?: string, ends?: number}|null} ends: ms, 0 for never */
@@ -65,13 +102,20 @@ export function begin(whoami, authorization) {
  * @param {string|undefined} authorization from basic(); undefined if this page does not know the password
  */
 export async function remember(authorization = current?.authorization) {
-  if (!authorization) return;
+  if (!authorization) return null;
   const encoded = Uint8Array.from(atob(authorization.slice('Basic '.length)), (c) => c.charCodeAt(0));
   const [username, ...password] = new TextDecoder().decode(encoded).split(':');
-  await login('POST', new URLSearchParams({ username, password: password.join(':') }));
+  return login('POST', new URLSearchParams({ username, password: password.join(':') }));
 }
 
-/** Ends the session in this tab and drops the credentials. */
+/** Reacts to the node's refusal of this tab's password or cookie. */
+export function expire() {
+  const other = userOf(stored());
+  if (other && other.name !== current.name) show(other);
+  else change(current.authorization ? null : cookieLost);
+}
+
+/** Ends the session in all tabs and drops the credentials. */
 export function logout() {
   change(null);
 }

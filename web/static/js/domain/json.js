@@ -47,3 +47,36 @@ export function pieces(text) {
   out.push(['', text.slice(end)]);
   return out;
 }
+
+/**
+ * Splits a JSON object into its members, in their order, and leaves each value as it is written.
+ * @param {string} text valid JSON
+ * @returns {[name: string, json: string][]}
+ */
+export function members(text) {
+  /** @type {[string, string][]} */
+  const found = [];
+  let depth = 0;
+  let start = text.indexOf('{') + 1;
+  let colon = 0;
+  for (let i = start; depth >= 0 && i < text.length; i++) {
+    const c = text[i];
+    if (c === '"') i = endOfString(text, i);
+    else if (c === '{' || c === '[') depth++;
+    else if (c === '}' || c === ']') depth--;
+    else if (c === ':' && depth === 0) colon = i;
+    const endsMember = depth < 0 || (depth === 0 && c === ',');
+    if (endsMember && colon > start) {
+      found.push([JSON.parse(text.slice(start, colon)), text.slice(colon + 1, i).trim()]);
+      start = i + 1;
+    }
+  }
+  return found;
+}
+
+// endOfString returns the index of the quote that closes the one at start.
+function endOfString(text, start) {
+  let i = start + 1;
+  while (i < text.length && text[i] !== '"') i += text[i] === '\\' ? 2 : 1;
+  return i;
+}

@@ -1,6 +1,6 @@
 /** The form that declares a queue. */
 import { html, useState } from '../core/dom.js';
-import { at, put } from '../core/api.js';
+import { at, declare, put } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { go, queueHref, exchangeHref } from '../core/router.js';
 import { argumentsFor } from '../domain/keys.js';
@@ -26,9 +26,10 @@ export function AddQueue({ vhost, done }) {
   const table = useKeyTable();
   const classic = f.kind === 'classic';
   const partitioned = f.kind === 'stream' && f.partitions !== '';
-  const created = (what, page) => {
+  const created = (isNew, what, page) => {
     done(true);
-    say(`${what} “${f.name}” created`);
+    if (isNew) say(`${what} “${f.name}” created`);
+    else say(`${what} “${f.name}” exists already`, 'Nothing has been changed.');
     refresh();
     go(page);
   };
@@ -36,13 +37,12 @@ export function AddQueue({ vhost, done }) {
     const body = { durable: !classic || f.durable === 'true', auto_delete: classic && f.auto_delete === 'true', arguments: toObject(rows) };
     if (partitioned) {
       await put(at('stream', 'super-streams', f.vhost, f.name), { partitions: Number(f.partitions), arguments: body.arguments });
-      created('Super stream', exchangeHref(f.vhost, f.name));
+      created(true, 'Super stream', exchangeHref(f.vhost, f.name)); // the broker refuses one that exists
       return;
     }
     body.arguments['x-queue-type'] = f.kind; // also for classic, which may not be the default
     if (f.node) body.node = f.node;
-    await put(at('queues', f.vhost, f.name), body);
-    created('Queue', queueHref(f.vhost, f.name));
+    created(await declare(at('queues', f.vhost, f.name), body), 'Queue', queueHref(f.vhost, f.name));
   };
   return html`
     <${Dialog} title="Add a queue" wide done=${done}>

@@ -1,6 +1,6 @@
 /** The exchange list, and the form to add one. */
 import { html, useState } from '../core/dom.js';
-import { at, put } from '../core/api.js';
+import { at, declare } from '../core/api.js';
 import { may } from '../core/session.js';
 import { refresh } from '../core/poll.js';
 import { exchangeHref, go } from '../core/router.js';
@@ -73,9 +73,10 @@ function AddExchange({ vhost, done }) {
   const send = async () => {
     const flag = (key) => f[key] === 'true';
     const body = { type: f.type, durable: flag('durable'), auto_delete: flag('auto_delete'), internal: flag('internal'), arguments: toObject(rows) };
-    await put(at('exchanges', f.vhost, f.name), body);
+    const isNew = await declare(at('exchanges', f.vhost, f.name), body);
     done(true);
-    say(`Exchange “${f.name}” created`);
+    if (isNew) say(`Exchange “${f.name}” created`);
+    else say(`Exchange “${f.name}” exists already`, 'Nothing has been changed.');
     refresh();
     go(exchangeHref(f.vhost, f.name));
   };

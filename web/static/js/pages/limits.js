@@ -1,6 +1,6 @@
 /** The use of every limit, the dates of expiry, and the forms for the limits of virtual hosts and users. */
 import { html, useState } from '../core/dom.js';
-import { at, put } from '../core/api.js';
+import { at } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
@@ -10,6 +10,7 @@ import { SmallTable } from '../ui/table.js';
 import { Used } from '../ui/used.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
 import { Form, Field, Select, useForm } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { confirm, say } from '../ui/dialog.js';
 import { useVhosts } from '../ui/choices.js';
 
@@ -99,27 +100,31 @@ function Kind({ kind }) {
       <${Loaded} poll=${poll}>${() => html`
         <${SmallTable} label=${k.title} columns=${columns} rows=${rows} keyOf=${(r) => `${r.of} ${r.name}`}
           empty=${html`<${Empty} title="No limits set">Limits of the nodes, and ${kind === 'vhost' ? 'of users' : 'of virtual hosts'}, still apply.<//>`} />`}<//>
-      ${may.administer() && html`<${SetLimit} kind=${kind} k=${k} />`}
+      ${may.administer() && html`<${SetLimit} kind=${kind} k=${k} rows=${poll.data && rows} />`}
     <//>`;
 }
 
-function SetLimit({ kind, k }) {
-  const [f, on] = useForm({ of: '', name: 'max-connections', value: '' });
+function SetLimit({ kind, k, rows }) {
+  const [f, on] = useForm({ of: '', name: 'max-connections' });
   const vhosts = useVhosts((list) => { if (kind === 'vhost') on('of')(list[0]); });
   const users = usePoll(kind === 'user' ? '/users?columns=name' : null, { once: true });
   const options = kind === 'vhost' ? vhosts : (users.data || []).map((u) => u.name);
-  const bad = f.value !== '' && !/^-?\d+$/.test(f.value.trim());
+  const owner = f.of || options[0];
+  const row = rows?.find((r) => r.of === owner && r.name === f.name);
+  const present = row && { ...row, version: String(row.value) }; // a limit's value is its version
+  const edit = useEdit(rows && [owner, f.name], present, (limit) => ({ value: limit?.version ?? '' }));
+  const { value } = edit.values;
+  const bad = value !== '' && !/^-?\d+$/.test(value.trim());
   const send = async () => {
-    await put(at(k.path, f.of || options[0], f.name), { value: Number(f.value) });
+    await edit.save(at(k.path, owner, f.name), { value: Number(value) });
     say('Limit set');
-    on('value')('');
-    refresh();
   };
   return html`
     <${Form} send=${send} button="Set limit" label=${`Set a ${k.label.toLowerCase()} limit`} disabled=${bad || options.length === 0}>
-      <${Select} label=${k.label} value=${f.of || options[0] || ''} set=${on('of')} options=${options} />
+      <${Select} label=${k.label} value=${owner || ''} set=${on('of')} options=${options} />
       <${Select} label="Limit" value=${f.name} set=${on('name')} options=${k.names} />
-      <${Field} label="Value" value=${f.value} set=${on('value')} required inputmode="numeric"
+      <${Field} label="Value" value=${value} set=${edit.on('value')} required inputmode="numeric"
         fault=${bad ? 'Enter an integer; a negative value means no limit' : ''} />
+      <${Conflict} edit=${edit} />
     <//>`;
 }

@@ -1,8 +1,9 @@
 /** The forms for a shovel and for a federation upstream. */
-import { html } from '../core/dom.js';
-import { at, put } from '../core/api.js';
-import { usePoll, refresh } from '../core/poll.js';
-import { Form, Field, Select, Tick, useForm } from '../ui/forms.js';
+import { html, useState } from '../core/dom.js';
+import { at } from '../core/api.js';
+import { usePoll } from '../core/poll.js';
+import { Form, Field, Select, Tick } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { say } from '../ui/dialog.js';
 import { useScope } from '../ui/shell.js';
 
@@ -16,23 +17,38 @@ const whole = { type: 'number', min: 0, step: 1, inputmode: 'numeric' };
 // numbers returns the filled fields among keys, as numbers.
 const numbers = (f, ...keys) => Object.fromEntries(keys.filter((key) => f[key] !== '').map((key) => [key, Number(f[key])]));
 
-// useParameter holds what both forms share: the virtual host, the name and the connection's options.
-function useParameter(component, initial) {
+// textsOf returns some keys of a parameter's value as the texts of fields. Several URIs are separated by spaces.
+const textsOf = (value, ...keys) => Object.fromEntries(keys.map((key) => [key, [value[key] ?? ''].flat().join(' ')]));
+
+/**
+ * Holds what both forms share: the virtual host, the name and the connection's options.
+ * @param {string} component @param {(value: object) => object} valuesOf returns the other fields for a parameter's value
+ * @param {RegExp} shown matches the keys that those fields stand for; an existing parameter keeps all others
+ */
+function useParameter(component, valuesOf, shown) {
   const scope = useScope();
-  const blank = { vhost: '', name: '', 'ack-mode': 'on-confirm', 'reconnect-delay': '', ...initial };
-  const [f, on, set] = useForm(blank);
-  const vhost = f.vhost || scope.vhost || scope.vhosts[0] || '';
-  const existing = usePoll(vhost ? `${at('parameters', component, vhost)}?columns=name` : null, { once: true }).data || [];
-  const store = async (value, done) => {
-    await put(at('parameters', component, vhost, f.name), { value: { ...value, 'ack-mode': f['ack-mode'], ...numbers(f, 'reconnect-delay') } });
-    say(done);
-    set({ ...blank, vhost });
-    refresh();
+  const [chosen, setVhost] = useState('');
+  const [name, setName] = useState('');
+  const vhost = chosen || scope.vhost || scope.vhosts[0] || '';
+  const poll = usePoll(vhost ? `${at('parameters', component, vhost)}?version=true` : null);
+  const present = poll.data?.find((p) => p.vhost === vhost && p.name === name);
+  const edit = useEdit(poll.loading ? undefined : [vhost, name], present, ({ value = {} } = {}) => ({
+    'ack-mode': value['ack-mode'] ?? 'on-confirm', ...textsOf(value, 'reconnect-delay'), ...valuesOf(value),
+  }));
+  const { values: f, on } = edit;
+  const store = async (value, noun) => {
+    const others = Object.entries(edit.base?.value ?? {}).filter(([key]) => key !== 'reconnect-delay' && !shown.test(key));
+    const all = { ...Object.fromEntries(others), ...value, 'ack-mode': f['ack-mode'], ...numbers(f, 'reconnect-delay') };
+    await edit.save(at('parameters', component, vhost, name), { value: all });
+    say(`${noun} ${edit.base ? 'updated' : 'added'}`);
+    setName('');
+    edit.restart();
   };
-  const hint = existing.some((p) => p.name === f.name) && 'This name exists, and will be replaced';
+  const hint = edit.base && 'This name exists, and will be replaced';
   const identity = (label) => html`
-    ${scope.several && html`<${Select} label="Virtual host" value=${vhost} set=${on('vhost')} options=${scope.vhosts} />`}
-    <${Field} label=${label} value=${f.name} set=${on('name')} required hint=${hint} wide=${!scope.several} />`;
+    ${scope.several && html`<${Select} label="Virtual host" value=${vhost} set=${setVhost} options=${scope.vhosts} />`}
+    <${Field} label=${label} value=${name} set=${setName} required hint=${hint} wide=${!scope.several} />
+    <${Conflict} edit=${edit} />`;
   const options = (prefetch) => html`
     <${Select} label="Acknowledge" value=${f['ack-mode']} set=${on('ack-mode')} options=${ackModes} />
     <${Field} label="Prefetch" value=${f[prefetch]} set=${on(prefetch)} placeholder="1000" ...${whole} />
@@ -40,12 +56,23 @@ function useParameter(component, initial) {
   return { f, on, vhost, store, identity, options };
 }
 
+function endValues(value, side) {
+  const [kind] = kinds.find(([k]) => value[`${side}-${k}`] !== undefined) ?? kinds[0];
+  return {
+    ...textsOf(value, `${side}-uri`), [`${side}-kind`]: kind, [`${side}-name`]: value[`${side}-${kind}`] ?? '',
+    [`${side}-key`]: value[`${side}-exchange-key`] ?? '',
+  };
+}
+
+const shovelValues = (value) => ({
+  ...endValues(value, 'src'), ...endValues(value, 'dest'), ...textsOf(value, 'src-prefetch-count'),
+  'src-delete-after': value['src-delete-after'] ?? 'never', headers: value['dest-add-forward-headers'] ?? false,
+});
+const shovelKeys = /^(src|dest)-(uri|queue|exchange|exchange-key|address|protocol|prefetch-count)$/;
+
 /** Creates or replaces a dynamic shovel. */
 export function AddShovel() {
-  const { f, on, vhost, store, identity, options } = useParameter('shovel', {
-    'src-uri': '', 'src-kind': 'queue', 'src-name': '', 'src-key': '', 'dest-uri': '', 'dest-kind': 'queue', 'dest-name': '', 'dest-key': '',
-    'src-prefetch-count': '', 'src-delete-after': 'never', headers: false,
-  });
+  const { f, on, vhost, store, identity, options } = useParameter('shovel', shovelValues, shovelKeys);
   const here = vhost === '/' ? 'amqp://' : `amqp:///${encodeURIComponent(vhost)}`;
   const keysOf = (side) => ({
     [`${side}-uri`]: uris(f[`${side}-uri`]) || here,
@@ -55,7 +82,7 @@ export function AddShovel() {
   });
   const send = () => store({
     ...keysOf('src'), ...keysOf('dest'), ...numbers(f, 'src-prefetch-count'), 'src-delete-after': f['src-delete-after'], 'dest-add-forward-headers': f.headers,
-  }, 'Shovel added');
+  }, 'Shovel');
   const end = (side, label, keyHint) => html`
     <${Field} label=${`${label} URI`} value=${f[`${side}-uri`]} set=${on(`${side}-uri`)} wide placeholder=${here} hint=${`Empty for this virtual host, or ${uriHint}`} />
     <${Select} label=${`${label} type`} value=${f[`${side}-kind`]} set=${on(`${side}-kind`)} options=${kinds} />
@@ -76,10 +103,10 @@ export function AddShovel() {
 
 /** Creates or replaces a federation upstream. */
 export function AddUpstream() {
-  const { f, on, store, identity, options } = useParameter('federation-upstream', {
-    uri: '', 'prefetch-count': '', 'max-hops': '', expires: '', 'message-ttl': '', trust: false,
-  });
-  const send = () => store({ uri: uris(f.uri), 'trust-user-id': f.trust, ...numbers(f, 'prefetch-count', 'max-hops', 'expires', 'message-ttl') }, 'Upstream added');
+  const { f, on, store, identity, options } = useParameter('federation-upstream', (value) => ({
+    ...textsOf(value, 'uri', 'prefetch-count', 'max-hops', 'expires', 'message-ttl'), trust: value['trust-user-id'] ?? false,
+  }), /^(prefetch-count|max-hops|expires|message-ttl)$/);
+  const send = () => store({ uri: uris(f.uri), 'trust-user-id': f.trust, ...numbers(f, 'prefetch-count', 'max-hops', 'expires', 'message-ttl') }, 'Upstream');
   return html`
     <${Form} send=${send} button="Add upstream" label="New upstream">
       <p class="wide muted">Links start once a policy with the key federation-upstream or federation-upstream-set matches an exchange or a queue.</p>

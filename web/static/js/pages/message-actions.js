@@ -3,8 +3,8 @@ import { html } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
-import { wholeMessages } from '../ui/browse.js';
-import { Dialog, ask, attempt, confirm, say } from '../ui/dialog.js';
+import { readAgain } from '../ui/browse.js';
+import { Dialog, ask, attempt, confirm, say, useOneAtATime } from '../ui/dialog.js';
 import { Publish } from '../ui/publish.js';
 
 const perRequest = 1000;
@@ -27,11 +27,29 @@ async function act({ vhost, queue, changed }, action, messages, said) {
 
 const deletable = (m) => m.state !== 'unacknowledged';
 
-/** Asks, and deletes the messages. @param {Target} target @param {object[]} messages */
-export const deleteMessages = (target, messages) => confirm({
-  title: `Delete ${plural(messages.length, 'message')} from “${target.queue}”?`, action: messages.length === 1 ? 'Delete message' : 'Delete messages',
-  text: 'Deleted messages are not dead-lettered.', run: () => act(target, 'delete', messages, 'deleted'),
-  lost: [messages.length === 1 ? `1 message, at position ${messages[0].position}` : plural(messages.length, 'message')],
+/**
+ * Asks, and deletes those of the messages that can be deleted now.
+ * @param {Target} target @param {object[]} chosen
+ */
+export const deleteMessages = (target, chosen) => attempt(async () => {
+  const present = await readAgain(at('queues', target.vhost, target.queue, 'browse'), chosen);
+  const messages = present.filter(deletable);
+  const [held, left] = [present.length - messages.length, chosen.length - present.length];
+  const others = [
+    held > 0 && `${plural(held, 'unacknowledged message')} will stay, because a consumer or a transfer holds ${held === 1 ? 'it' : 'them'}.`,
+    left > 0 && `${plural(left, 'message')} ${left === 1 ? 'has' : 'have'} already left the queue.`,
+  ].filter(Boolean);
+  if (messages.length === 0) {
+    say('No message can be deleted', others.join(' '));
+    target.changed();
+    return;
+  }
+  const one = messages.length === 1;
+  await confirm({
+    title: `Delete ${plural(messages.length, 'message')} from “${target.queue}”?`, action: one ? 'Delete message' : 'Delete messages',
+    text: [...others, 'Deleted messages are not dead-lettered.'].join(' '), run: () => act(target, 'delete', messages, 'deleted'),
+    lost: [one ? `1 message, at position ${messages[0].position}` : plural(messages.length, 'message')],
+  });
 });
 
 /** @param {Target} target @param {object} m */
@@ -40,30 +58,32 @@ const rollBack = (target, m) => confirm({
   lost: ['the prepared message'], run: () => act(target, 'rollback', [m], 'rolled back'),
 });
 
-const CopyDialog = ({ vhost, message, done }) => html`
+const CopyDialog = ({ vhost, queue, message, done }) => html`
   <${Dialog} title="Publish a corrected copy" wide done=${done}>
     <p class="muted">The original stays in the queue. Every queue that is bound with this key gets the copy,
       without the history of deaths. That queue’s TTL and limits apply to the copy again.</p>
-    <${Publish} vhost=${vhost} exchange="" original=${message} />
+    <${Publish} vhost=${vhost} queue=${queue} original=${message} />
   <//>`;
 
 // editCopy reads the message again, because the list has only the beginning of a long body.
 async function editCopy({ vhost, queue }, m) {
-  for await (const page of wholeMessages(at('queues', vhost, queue, 'browse'), { position: [m.position] })) {
-    if (page.length > 0 && !page[0].unreadable) return ask(CopyDialog, { vhost, message: page[0] });
-  }
-  throw new Error('The message has left the queue, or cannot be read');
+  const [message] = await readAgain(at('queues', vhost, queue, 'browse'), [m], { exact: true });
+  if (!message?.exact) throw new Error('The message has left the queue, or cannot be read');
+  await ask(CopyDialog, { vhost, queue, message });
 }
 
 /** The buttons of one message. @param {{target: Target, message: object}} props */
-export const MessageActions = ({ target, message: m }) => deletable(m) && html`
-  <div class="row">
-    ${m.state === 'prepared' && html`
-      <button type="button" class="btn small primary" onClick=${() => attempt(() => act(target, 'commit', [m], 'committed'))}>Commit</button>
-      <button type="button" class="btn small" onClick=${() => rollBack(target, m)}>Roll back</button>`}
-    ${m.state === 'delayed' && html`
-      <button type="button" class="btn small primary" onClick=${() => attempt(() => act(target, 'deliver', [m], 'made due'))}>Deliver now</button>`}
-    ${!m.unreadable && html`
-      <button type="button" class="btn small" onClick=${() => attempt(() => editCopy(target, m))}>Edit a copy</button>`}
-    <button type="button" class="btn small danger" onClick=${() => deleteMessages(target, [m])}>Delete</button>
-  </div>`;
+export function MessageActions({ target, message: m }) {
+  const copy = useOneAtATime(() => attempt(() => editCopy(target, m)));
+  const remove = useOneAtATime(() => deleteMessages(target, [m]));
+  return deletable(m) && html`
+    <div class="row">
+      ${m.state === 'prepared' && html`
+        <button type="button" class="btn small primary" onClick=${() => attempt(() => act(target, 'commit', [m], 'committed'))}>Commit</button>
+        <button type="button" class="btn small" onClick=${() => rollBack(target, m)}>Roll back</button>`}
+      ${m.state === 'delayed' && html`
+        <button type="button" class="btn small primary" onClick=${() => attempt(() => act(target, 'deliver', [m], 'made due'))}>Deliver now</button>`}
+      ${!m.unreadable && html`<button type="button" class="btn small" onClick=${copy}>Edit a copy</button>`}
+      <button type="button" class="btn small danger" onClick=${remove}>Delete</button>
+    </div>`;
+}

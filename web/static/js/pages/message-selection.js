@@ -4,10 +4,11 @@ import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { count, plural } from '../core/format.js';
 import { describe } from '../domain/search.js';
-import { wholeMessages } from '../ui/browse.js';
+import { allMatches } from '../ui/browse.js';
 import { ask, attempt, confirm, say, useOneAtATime } from '../ui/dialog.js';
 import { Tick } from '../ui/forms.js';
 import { Icon } from '../ui/icons.js';
+import { saveMessages } from '../ui/save-file.js';
 import { TransferDialog } from './transfer-dialog.js';
 import { deleteMessages } from './message-actions.js';
 
@@ -36,9 +37,9 @@ async function deleteMatches(vhost, queue, filter, signal) {
 async function download(vhost, queue, params, signal, report) {
   const parts = [];
   const sum = { saved: 0, damaged: 0, bytes: 0 };
-  for await (const page of wholeMessages(at('queues', vhost, queue, 'browse'), params, signal)) {
-    const readable = page.filter((m) => !m.unreadable);
-    parts.push(new Blob(readable.map((m) => `${JSON.stringify(m)}\n`)));
+  for await (const page of allMatches(at('queues', vhost, queue, 'browse'), { ...params, exact: true }, signal)) {
+    const readable = page.filter((m) => m.exact);
+    parts.push(new Blob(readable.map((m) => m.exact)));
     sum.saved += readable.length;
     sum.damaged += page.length - readable.length;
     sum.bytes += parts.at(-1).size;
@@ -47,12 +48,9 @@ async function download(vhost, queue, params, signal, report) {
     }
     report(`${plural(sum.saved, 'message')} read …`);
   }
-  const url = URL.createObjectURL(new Blob(parts, { type: 'application/jsonl' }));
-  Object.assign(document.createElement('a'), { href: url, download: `${queue}.jsonl` }).click();
-  setTimeout(() => URL.revokeObjectURL(url), 10000);
-  const lacking = sum.damaged > 0 ? `; ${count(sum.damaged)} left out as damaged` : '';
-  say(`${plural(sum.saved, 'message')} downloaded${lacking}`,
-    '“amqpd publish --json” reads the file. For the exact types of headers, use “amqpd queue peek --all --json”.');
+  saveMessages(queue, parts);
+  const lacking = sum.damaged > 0 ? `; ${count(sum.damaged)} left out as unreadable` : '';
+  say(`${plural(sum.saved, 'message')} downloaded${lacking}`, '“amqpd publish --json” reads the file.');
 }
 
 // useTask runs one long request at a time, which the user can cancel, and which ends with the page.
@@ -90,21 +88,26 @@ export function Selection({ vhost, queue, filter, state, matches, shown, checked
   const dead = shown.some((m) => m.properties?.headers?.['x-death']);
   const begin = (action) => ask(TransferDialog, { vhost, queue, action, filter: taken });
   const save = useOneAtATime(() => task.run('Reading the messages …',
-    (signal, report) => download(vhost, queue, { ...chosen, state }, signal, report)));
+    (signal, report) => download(vhost, queue, some ? chosen : { ...filter, state }, signal, report)));
   const removeAll = useOneAtATime(() => task.run('Counting the matches …',
     (signal) => deleteMatches(vhost, queue, taken, signal)));
-  if (shown.length === 0 && matches === 0 && !task.progress) return null;
+  const removeChecked = useOneAtATime(async () => target && deleteMessages(target, checked));
+  if (shown.length === 0 && matches === 0 && !some && !task.progress) return null;
+  const positions = new Set(shown.map((m) => m.position));
+  const unseen = checked.filter((m) => !positions.has(m.position)).length;
+  const chosenText = `${count(checked.length)} checked${unseen > 0 ? `, ${count(unseen)} of them not shown` : ''}`;
   const amount = matches === undefined ? 'All' : `All ${count(matches)}`;
   const all = `${amount} ${searches || state ? 'matching' : 'in the queue'}`;
   return html`
     <div class="found selection" role="group" aria-label="Actions on messages">
-      <${Tick} label="Check all shown" value=${some && checked.length === shown.length} set=${checkAll}
+      <${Tick} label="Check all shown" value=${shown.length > 0 && checked.length - unseen === shown.length} set=${checkAll}
         disabled=${shown.length === 0} />
+      ${some && html`<button type="button" class="btn quiet small" onClick=${() => checkAll(false)}>Uncheck all</button>`}
       <span class="grow"></span>
       ${task.progress && html`
         <span class="muted">${task.progress}</span>
         <button type="button" class="btn quiet small" onClick=${task.cancel}>Cancel</button>`}
-      <span class="strong">${some ? `${count(checked.length)} checked` : all}:</span>
+      <span class="strong">${some ? chosenText : all}:</span>
       ${target && transferable && html`
         <button type="button" class=${dead ? 'btn small primary' : 'btn small'} onClick=${() => begin('redrive')}>
           <${Icon} name="back" />Redrive</button>
@@ -112,7 +115,7 @@ export function Selection({ vhost, queue, filter, state, matches, shown, checked
           <${Icon} name="exchanges" />Move or copy</button>`}
       <button type="button" class="btn small" onClick=${save}><${Icon} name="download" />Download</button>
       ${target && some && html`
-        <button type="button" class="btn small danger" onClick=${() => deleteMessages(target, checked)}>
+        <button type="button" class="btn small danger" onClick=${removeChecked}>
           Delete checked</button>`}
       ${target && !some && searches && transferable && html`
         <button type="button" class="btn small danger" onClick=${removeAll}>Delete all matches</button>`}

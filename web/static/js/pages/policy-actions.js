@@ -34,23 +34,24 @@ export const changesAnother = (fix) => fix.kind === 'add_mirroring';
 /**
  * Saves a policy. If that costs replicas or messages it asks first, and the user may choose a fix instead.
  * @param {string} path policies or operator-policies @param {object} policy
- * @param {(fixed: object) => void} [adopt] learns of each fix that is chosen
+ * @param {{adopt?: (fixed: object) => void, store?: (change: import('../ui/change-preview.js').Change) => Promise<*>}} [form]
+ * adopt learns of each fix that is chosen; store sends the change with the version that the form shows
  * @returns {Promise<boolean>} whether it was saved
  */
-export async function savePolicy(path, policy, adopt) {
+export async function savePolicy(path, policy, form = {}) {
   const change = settingOf(path, policy);
   const preview = await previewOf(change); // never the one on the screen, which may be old
-  const run = () => put(change.path, change.body);
+  const run = () => (form.store ? form.store(change) : put(change.path, change.body));
   if (preview.warnings.length === 0) {
     await run();
   } else {
     const { done, fix } = await confirmChange(change, preview, { title: `Save the policy “${policy.name}”?`, action: 'Save anyway', run });
     if (fix && changesAnother(fix)) {
-      return await savePolicy(path, fix.policy) && savePolicy(path, policy, adopt);
+      return await savePolicy(path, fix.policy) && savePolicy(path, policy, form);
     }
     if (fix) {
-      adopt?.(fix.policy);
-      return savePolicy(path, fix.policy, adopt);
+      form.adopt?.(fix.policy);
+      return savePolicy(path, fix.policy, form);
     }
     if (!done) return false;
   }

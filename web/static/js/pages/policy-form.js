@@ -1,9 +1,12 @@
 /** The policy form: pattern, mirroring options, other keys, and a preview of the changes. */
 import { html, useState } from '../core/dom.js';
+import { at, put } from '../core/api.js';
+import { usePoll } from '../core/poll.js';
 import { href, go } from '../core/router.js';
 import { policyKeys } from '../domain/keys.js';
 import { mirroringText } from '../domain/mirroring.js';
-import { Form, Field, Select, Radios, Tick, useForm } from '../ui/forms.js';
+import { Form, Field, Select, Radios, Tick } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { ArgumentsEditor, toObject, toRows } from '../ui/arguments.js';
 import { Note } from '../ui/parts.js';
 import { useNodes, useKeyTable } from '../ui/choices.js';
@@ -20,17 +23,16 @@ const targets = [['all', 'Exchanges and queues'], ['exchanges', 'Exchanges'], ['
   ['classic_queues', 'Classic queues'], ['quorum_queues', 'Quorum queues'], ['streams', 'Streams']];
 
 // fields returns the form's values for an existing or a new policy.
-function fields(policy, vhost, vhosts, operator) {
+function fields(policy, operator) {
   const d = policy?.definition || {};
   return {
-    vhost: policy?.vhost || vhost || (vhosts.includes('/') ? '/' : vhosts[0]),
-    name: policy?.name || '',
     pattern: policy?.pattern || '',
     applyTo: policy?.['apply-to'] || (operator ? 'queues' : 'all'),
     priority: String(policy?.priority ?? 0),
     mode: d['ha-mode'] || 'none',
     copies: d['ha-mode'] === 'exactly' ? String(d['ha-params']) : '3',
     nodes: d['ha-mode'] === 'nodes' ? [].concat(d['ha-params']) : [],
+    rows: toRows(withoutMirroring(d)),
   };
 }
 
@@ -67,30 +69,37 @@ function tryDefinition(f, rows) {
  * policy is the one being edited; all lists every existing policy
  */
 export function PolicyForm({ policy, operator, all, vhosts, vhost }) {
-  const [f, on, set] = useForm(fields(policy, vhost, vhosts, operator));
-  const [rows, setRows] = useState(toRows(withoutMirroring(policy?.definition)));
-  const table = useKeyTable();
   const path = operator ? 'operator-policies' : 'policies';
-  const replaces = !policy && all.some((p) => p.name === f.name && p.vhost === f.vhost);
+  const [id, setID] = useState({ vhost: policy?.vhost || vhost || (vhosts.includes('/') ? '/' : vhosts[0]), name: policy?.name || '' });
+  const poll = usePoll(`${at(path, id.vhost)}?version=true`);
+  const known = !poll.loading;
+  const present = poll.data?.find((p) => p.vhost === id.vhost && p.name === id.name);
+  const edit = useEdit(known ? id : undefined, present, (p) => fields(p ?? policy, operator));
+  const { on, values: { rows } } = edit;
+  const f = { ...edit.values, ...id };
+  const table = useKeyTable();
+  const replaces = present && (id.name !== policy?.name || id.vhost !== policy.vhost);
   let fault = '';
   if (replaces) fault = 'A policy with this name exists and will be replaced';
   else if (policy && f.name !== policy.name) fault = 'A different name creates a second policy';
   const offers = policyKeys(table, operator).filter((k) => !/^ha-(mode|params)$/.test(k.name) && (f.mode !== 'none' || k.group !== 'Mirroring'));
   const draftWith = (d) => ({ vhost: f.vhost, name: f.name, pattern: f.pattern, 'apply-to': f.applyTo, priority: Number(f.priority) || 0, definition: d });
   const adopt = (fixed) => {
-    set(fields(fixed, vhost, vhosts, operator));
-    setRows((typed) => inOrderOf(typed, toRows(withoutMirroring(fixed.definition))));
+    const values = fields(fixed, operator);
+    setID({ vhost: fixed.vhost, name: fixed.name });
+    edit.set({ ...values, rows: inOrderOf(rows, values.rows) });
   };
+  const store = (change) => (change.path === at(path, f.vhost, f.name) ? edit.save : put)(change.path, change.body);
   const send = async () => {
     const d = definition(f, rows);
     if (Object.keys(d).length === 0) {
       const advice = operator ? 'Add at least one key.' : 'Choose a mirroring mode or add at least one key.';
       throw Object.assign(new Error('The policy does nothing yet'), { advice, reason: '' });
     }
-    if (!await savePolicy(path, draftWith(d), adopt)) return;
+    if (!await savePolicy(path, draftWith(d), { adopt, store })) return;
     if (!policy) {
-      set(fields(null, f.vhost, vhosts, operator));
-      setRows([]);
+      setID({ ...id, name: '' });
+      edit.restart();
     } else if (f.name !== policy.name || f.vhost !== policy.vhost) {
       document.getElementById('page-title').focus(); // the new policy's form replaces this one
       go(href([path], { vhost: f.vhost, edit: f.name }));
@@ -98,16 +107,17 @@ export function PolicyForm({ policy, operator, all, vhosts, vhost }) {
   };
   return html`
     <div class="split">
-      <${Form} send=${send} button="Save policy" label=${policy ? `Edit ${policy.name}` : 'Add a policy'}>
-        <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${vhosts} />
-        <${Field} label="Name" value=${f.name} set=${on('name')} required fault=${fault} />
+      <${Form} send=${send} button="Save policy" label=${policy ? `Edit ${policy.name}` : 'Add a policy'} disabled=${!known}>
+        <${Select} label="Virtual host" value=${f.vhost} set=${(chosen) => setID({ ...id, vhost: chosen })} options=${vhosts} />
+        <${Field} label="Name" value=${f.name} set=${(name) => setID({ ...id, name })} required fault=${fault} />
         <${Field} label="Pattern" value=${f.pattern} set=${on('pattern')} required placeholder="^orders\\."
           hint="A regular expression. ^ matches the start of a name." />
         <${Select} label="Apply to" value=${f.applyTo} set=${on('applyTo')} options=${operator ? targets.filter(([v]) => v.endsWith('queues')) : targets} />
         <${Field} label="Priority" type="number" value=${f.priority} set=${on('priority')}
           hint="Only the matching policy with the highest priority applies. In a tie, the name that sorts last wins." />
         ${!operator && html`<${Mirroring} f=${f} on=${on} />`}
-        <${ArgumentsEditor} label=${operator ? 'Definition' : 'Other settings'} rows=${rows} set=${setRows} offers=${offers} />
+        <${ArgumentsEditor} label=${operator ? 'Definition' : 'Other settings'} rows=${rows} set=${on('rows')} offers=${offers} />
+        <${Conflict} edit=${edit} />
       <//>
       <${PolicyPreview} path=${path} draft=${draftWith(tryDefinition(f, rows))} all=${all} adopt=${adopt} />
     </div>`;

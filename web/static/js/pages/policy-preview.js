@@ -42,7 +42,12 @@ function usePreview(path, draft, version) {
  */
 export function PolicyPreview({ path, draft, all, adopt }) {
   const { key, data, error, change, outdated } = usePreview(path, draft, all.filter((p) => p.vhost === draft.vhost));
-  const choose = (fix) => (changesAnother(fix) ? attempt(() => savePolicy(path, fix.policy)) : adopt(fix.policy));
+  const changeAnother = async ({ action }) => { // the fix on the screen holds that policy as it was at the last preview
+    const fix = (await previewOf(change)).fixes.find((fresh) => fresh.action === action);
+    if (!fix) throw new Error('The policies have changed, and this is no longer offered');
+    await savePolicy(path, fix.policy);
+  };
+  const choose = (fix) => (changesAnother(fix) ? attempt(() => changeAnother(fix)) : adopt(fix.policy));
   return html`
     <aside class=${cx('preview', outdated && 'outdated')} aria-label="Preview" aria-live="polite" aria-busy=${String(outdated)}>
       <h3>Before you save</h3>

@@ -7,7 +7,8 @@ import { go, href, patchQuery } from '../core/router.js';
 import { plural } from '../core/format.js';
 import { isUnreported, lastLength, waitsForNode, waysToDelete } from '../domain/availability.js';
 import { Menu } from '../ui/menu.js';
-import { Dialog, ask, attempt, confirm } from '../ui/dialog.js';
+import { Dialog, ask, attempt } from '../ui/dialog.js';
+import { confirmLoss } from '../ui/loss.js';
 import { Undo } from '../ui/undo.js';
 import { ChangeArguments } from './queue-arguments.js';
 
@@ -33,36 +34,46 @@ const undo = (q) => () => html`<${Undo} vhost=${q.vhost} queues=${[q.name]} />`;
 
 const unknownLoss = (q) => `an unknown number of messages. ${lastLength(q)}`;
 
+/** @returns {import('../ui/loss.js').Question|undefined} */
 function purge(q) {
   if (q.unavailable) {
-    return ask(Refusal, { title: `The queue “${q.name}” cannot be purged now`, text: `Only its leader can purge it, and no leader can be reached. ${lastLength(q)}.` });
+    ask(Refusal, { title: `The queue “${q.name}” cannot be purged now`, text: `Only its leader can purge it, and no leader can be reached. ${lastLength(q)}.` });
+    return undefined;
   }
-  return confirm({
+  const amount = (state) => q[`messages_${state}`] ?? 0;
+  const states = ['ready', 'delayed', 'prepared'].filter((state) => state === 'ready' || amount(state) > 0);
+  return {
     title: `Purge the queue “${q.name}”?`, action: 'Purge messages',
     text: 'Unacknowledged messages are kept. Purged messages are not dead-lettered.',
-    lost: isUnreported(q) ? [unknownLoss(q)] : ['ready', 'delayed', 'prepared'].filter((state) => state === 'ready' || q[`messages_${state}`] > 0)
-      .map((state) => plural(q[`messages_${state}`] ?? 0, `${state} message`)),
+    lost: isUnreported(q) ? [unknownLoss(q)] : states.map((state) => plural(amount(state), `${state} message`)),
+    messages: isUnreported(q) ? undefined : states.reduce((sum, state) => sum + amount(state), 0),
     more: undo(q),
-    run: () => del(`${where(q)}/contents`), said: `Queue “${q.name}” purged`, next: refresh,
-  });
+    run: (params) => del(`${where(q)}/contents`, { params }), said: `Queue “${q.name}” purged`, next: refresh,
+  };
 }
 
+/** @returns {import('../ui/loss.js').Question|undefined} */
 function remove(q) {
   if (waitsForNode(q)) {
-    return ask(Refusal, {
+    ask(Refusal, {
       title: `The queue “${q.name}” cannot be deleted now`, ways: waysToDelete(q),
       text: `The broker does not delete a queue while the node with its messages is down or cannot be reached. ${lastLength(q)}.`,
     });
+    return undefined;
   }
-  const messages = isUnreported(q) ? unknownLoss(q) : plural(q.messages ?? 0, 'message');
-  const lost = [`the queue “${q.name}” in the virtual host “${q.vhost}”`, messages, 'its bindings'];
+  const messages = isUnreported(q) ? undefined : q.messages ?? 0;
+  const amount = messages === undefined ? unknownLoss(q) : plural(messages, 'message');
+  const lost = [`the queue “${q.name}” in the virtual host “${q.vhost}”`, amount, 'its bindings'];
   if (q.consumers > 0) lost.push(`${plural(q.consumers, 'consumer')} will be cancelled`);
-  return confirm({
-    title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, word: isUnreported(q) || q.messages > 1000 ? q.name : undefined,
-    more: undo(q),
-    run: () => del(where(q), { parts: [at('stream', q.vhost, q.name)] }), said: `Queue “${q.name}” deleted`, next: () => go(href(['queues'])),
-  });
+  return {
+    title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, messages,
+    word: messages === undefined || messages > 1000 ? q.name : undefined, more: undo(q),
+    run: (params) => del(where(q), { params, parts: [at('stream', q.vhost, q.name)] }),
+    said: `Queue “${q.name}” deleted`, next: () => go(href(['queues'])),
+  };
 }
+
+const withFreshCount = (q, questionOf) => confirmLoss(`${where(q)}?last_known=true`, questionOf);
 
 // showPublish opens the tab with the publish form and moves the focus into it.
 function showPublish() {
@@ -77,8 +88,8 @@ function showPublish() {
 const items = (q) => [
   q.state !== 'paused' && { label: 'Pause deliveries', run: () => pause(q, true) },
   { label: 'Change arguments', run: () => ask(ChangeArguments, { queue: q }) },
-  q.type !== 'stream' && { label: 'Purge messages', danger: true, run: () => purge(q) },
-  { label: 'Delete queue', danger: true, run: () => remove(q) },
+  q.type !== 'stream' && { label: 'Purge messages', danger: true, run: () => withFreshCount(q, purge) },
+  { label: 'Delete queue', danger: true, run: () => withFreshCount(q, remove) },
 ].filter(Boolean);
 
 /** The buttons in the header of a queue's page. @param {{queue: object}} props */

@@ -1,34 +1,39 @@
 /** The form that changes the arguments of an existing queue. */
-import { html, useState } from '../core/dom.js';
-import { at, request } from '../core/api.js';
-import { refresh } from '../core/poll.js';
+import { html } from '../core/dom.js';
+import { at } from '../core/api.js';
+import { usePoll } from '../core/poll.js';
 import { argumentsFor } from '../domain/keys.js';
 import { Form } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { ArgumentsEditor, toObject, toRows } from '../ui/arguments.js';
 import { Dialog, say } from '../ui/dialog.js';
-import { Loading, Note } from '../ui/parts.js';
+import { Loaded, Loading, Note } from '../ui/parts.js';
 import { previewOf, confirmChange } from '../ui/change-preview.js';
 import { useKeyTable } from '../ui/choices.js';
 
 /** @param {{queue: object, done: Function}} props */
 export function ChangeArguments({ queue, done }) {
   const table = useKeyTable();
+  const poll = usePoll(`${at('queues', queue.vhost, queue.name)}?version=true&columns=vhost,name,arguments,version`);
+  const offers = argumentsFor(table.filter((r) => r.changeable), queue.type);
   return html`
     <${Dialog} title=${`Change the arguments of “${queue.name}”`} wide done=${done}>
-      ${table.length ? html`<${Editor} queue=${queue} offers=${argumentsFor(table.filter((r) => r.changeable), queue.type)} done=${done} />` : html`<${Loading} />`}
+      <${Loaded} poll=${poll}>${(q) => (table.length ? html`<${Editor} queue=${q} offers=${offers} done=${done} />` : html`<${Loading} />`)}<//>
     <//>`;
 }
 
 function Editor({ queue: q, offers, done }) {
   const changeable = (name) => offers.some((k) => k.name === name);
-  const before = Object.fromEntries(Object.entries(q.arguments || {}).filter(([name]) => changeable(name)));
+  const changeableOf = (queue) => Object.fromEntries(Object.entries(queue.arguments || {}).filter(([name]) => changeable(name)));
+  const edit = useEdit(q.name, q, (queue) => ({ rows: toRows(changeableOf(queue)) }));
+  const before = changeableOf(edit.base);
   const fixed = Object.keys(q.arguments || {}).filter((name) => !changeable(name));
-  const [rows, setRows] = useState(() => toRows(before));
+  const { rows } = edit.values;
   const send = async () => {
     const after = toObject(rows);
     const changed = Object.keys({ ...before, ...after }).filter((name) => before[name] !== after[name]);
     const change = { path: at('queues', q.vhost, q.name, 'arguments'), body: { arguments: Object.fromEntries(changed.map((name) => [name, after[name] ?? null])) } };
-    const run = () => request('PATCH', change.path, { body: change.body });
+    const run = () => edit.save(change.path, change.body, 'PATCH');
     const preview = await previewOf(change);
     if (preview.warnings.length === 0) {
       await run();
@@ -38,11 +43,11 @@ function Editor({ queue: q, offers, done }) {
     }
     done(true);
     say(`Arguments of “${q.name}” changed`);
-    refresh();
   };
   return html`
     <${Form} send=${send} button="Save arguments" extra=${html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`}>
-      <${ArgumentsEditor} label="Arguments" rows=${rows} set=${setRows} offers=${offers} />
+      <${ArgumentsEditor} label="Arguments" rows=${rows} set=${edit.on('rows')} offers=${offers} />
+      <${Conflict} edit=${edit} />
       ${fixed.length > 0 && html`<p class="wide muted small">These cannot be changed: ${fixed.join(', ')}.</p>`}
       <div class="wide"><${Note} tone="warn" title="The change takes effect immediately">
         A client that declares the queue with the old arguments gets an error. If the change would drop messages, you are asked first.

@@ -5,13 +5,14 @@ import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { queueHref, messagesHref, patchQuery } from '../core/router.js';
 import { count, plural } from '../core/format.js';
+import { isUnreported, lastLength } from '../domain/availability.js';
 import { clickedKeys, conditions, describe } from '../domain/search.js';
 import { Page, Empty, ErrorNote, Loaded, Meter } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
 import { Icon } from '../ui/icons.js';
 import { MessageList } from '../ui/message-list.js';
 import { Transfers } from '../ui/transfers.js';
-import { useBrowse } from '../ui/browse.js';
+import { readAgain, useBrowse } from '../ui/browse.js';
 import { MessageActions } from './message-actions.js';
 import { MessageCounts, useCounts } from './message-counts.js';
 import { Selection } from './message-selection.js';
@@ -19,35 +20,35 @@ import { Selection } from './message-selection.js';
 const typing = 350; // ms after the last keystroke before the search starts
 
 const columns = 'name,vhost,type,messages,messages_ready,messages_unacknowledged,messages_delayed,messages_prepared,'
-  + 'message_bytes,consumers';
+  + 'message_bytes,consumers,unavailable,last_known';
 
 const also = (n, state) => (n > 0 ? `, ${count(n)} ${state}` : '');
-const amounts = (q) => `${plural(q.messages_ready ?? 0, 'message')} ready, ${count(q.messages_unacknowledged ?? 0)} unacknowledged`
+const amounts = (q) => (isUnreported(q) ? `The queue is unavailable, so its messages cannot be counted. ${lastLength(q)}.` : counted(q));
+const counted = (q) => `${plural(q.messages_ready ?? 0, 'message')} ready, ${count(q.messages_unacknowledged ?? 0)} unacknowledged`
   + `${also(q.messages_delayed, 'delayed')}${also(q.messages_prepared, 'prepared')}. `
   + 'Browsing does not consume messages or mark them as redelivered.';
 
 /** @param {{vhost: string, name: string, query: Record<string,string>}} props the queue, and the search */
 export function QueueMessages({ vhost, name, query: q }) {
-  const poll = usePoll(`${at('queues', vhost, name)}?columns=${columns}`);
+  const poll = usePoll(`${at('queues', vhost, name)}?last_known=true&columns=${columns}`);
   const filter = useMemo(() => conditions(q), [JSON.stringify(q)]);
-  const found = useBrowse(at('queues', vhost, name, 'browse'), { ...filter, order: q.order, state: q.state });
+  const path = at('queues', vhost, name, 'browse');
+  const found = useBrowse(path, { ...filter, order: q.order, state: q.state });
   const queue = poll.data;
   useEffect(() => { // a link from a finding does not know the queue's type
     if (queue?.type === 'stream') location.replace(messagesHref(queue));
   }, [queue?.type]);
   const counts = useCounts(queue, { ...filter, state: q.state }, q.by);
-  const [ticked, setTicked] = useState(new Set());
-  useEffect(() => setTicked(new Set()), [vhost, name, JSON.stringify(filter), q.state]);
-  const checked = found.messages.filter((m) => ticked.has(idOf(m)));
-  const checkAll = (on) => setTicked(new Set(on ? found.messages.map(idOf) : []));
-  const check = (m, on) => setTicked((old) => new Set([...old, idOf(m)].filter((id) => on || id !== idOf(m))));
+  const checks = useChecks(path, [filter, q.state]);
+  const checkAll = (on) => (on ? checks.set(found.messages, true) : checks.clear());
   const tick = (m, tabIndex) => html`
     <label class="m-tick">
-      <input type="checkbox" aria-label=${`Check the message at position ${idOf(m)}`} checked=${ticked.has(idOf(m))}
-        tabindex=${tabIndex} onChange=${(e) => check(m, e.target.checked)} /></label>`;
+      <input type="checkbox" aria-label=${`Check the message at position ${idOf(m)}`} checked=${checks.has(m)}
+        tabindex=${tabIndex} onChange=${(e) => checks.set([m], e.target.checked)} /></label>`;
   const again = () => {
     found.again();
     counts.again();
+    checks.prune();
   };
   const target = may.operate() && { vhost, queue: name, changed: again };
   const matches = counts.report?.done ? counts.report.matched : undefined;
@@ -62,8 +63,9 @@ export function QueueMessages({ vhost, name, query: q }) {
             <${MessageCounts} counts=${counts} q=${q} headers=${headerNames(found.messages)} />`}
           <${Clicked} q=${q} />
           <${Selection} vhost=${vhost} queue=${name} filter=${filter} state=${q.state} matches=${matches}
-            shown=${found.messages} checked=${checked} checkAll=${checkAll} target=${target} />
-          <${Progress} found=${found} filter=${filter} matches=${matches} again=${again} />
+            shown=${found.messages} checked=${checks.messages} checkAll=${checkAll} target=${target} />
+          ${!(found.error && found.total === undefined) && html`
+            <${Progress} found=${found} filter=${filter} matches=${matches} again=${again} />`}
           ${found.error && html`<div class="pad"><${ErrorNote} error=${found.error} retry=${again} /></div>`}
           <${Found} found=${found} queue=${name} filter=${filter} target=${target} tick=${tick} />
         </section>`}<//>
@@ -71,6 +73,30 @@ export function QueueMessages({ vhost, name, query: q }) {
 }
 
 const idOf = (m) => String(m.position);
+
+// useChecks holds the checked messages. They stay checked when the list no longer shows them, as after a change of
+// the order, because the buttons would otherwise act on other messages than the person has chosen. A new search
+// unchecks all.
+function useChecks(path, search) {
+  const [byID, setByID] = useState(new Map());
+  const clear = () => setByID(new Map());
+  useEffect(clear, [path, JSON.stringify(search)]);
+  const set = (messages, on) => setByID((old) => {
+    const next = new Map(old);
+    for (const m of messages) {
+      if (on) next.set(idOf(m), m);
+      else next.delete(idOf(m));
+    }
+    return next;
+  });
+  const messages = [...byID.values()];
+  const prune = async () => { // unchecks the messages that have left the queue
+    const present = new Set((await readAgain(path, messages).catch(() => messages)).map(idOf));
+    set(messages.filter((m) => !present.has(idOf(m))), false);
+  };
+  return { messages, has: (m) => byID.has(idOf(m)), set, clear, prune };
+}
+
 const headerNames = (messages) => [...new Set(messages.flatMap((m) => Object.keys(m.properties?.headers ?? {})))];
 
 // Clicked shows the conditions that came from clicks on counts, each as a button that removes it.

@@ -1,5 +1,5 @@
 /** Mirror this queue: the button, and the dialog with the policy that the broker proposes. */
-import { html } from '../core/dom.js';
+import { html, useState } from '../core/dom.js';
 import { at, get } from '../core/api.js';
 import { may } from '../core/session.js';
 import { mirroringText } from '../domain/mirroring.js';
@@ -12,10 +12,11 @@ import { useScope } from '../ui/shell.js';
 import { Objects } from '../ui/change-preview.js';
 import { savePolicy, settingOf } from './policy-actions.js';
 
+const proposalFor = (q) => get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
+
 /** Shows the policy that would mirror a queue, and saves it if the user agrees. @param {{vhost: string, name: string}} q */
 export const offerMirroring = (q) => attempt(async () => {
-  const proposal = await get(at('preview', 'queues', q.vhost, q.name, 'mirroring'));
-  await ask(MirrorDialog, { queue: q, proposal });
+  await ask(MirrorDialog, { queue: q, first: await proposalFor(q) });
 });
 
 /** Says that a classic queue has no replicas, and offers to add them if there are nodes for them. @param {{queue: object}} props */
@@ -34,9 +35,17 @@ export function NotMirrored({ queue: q }) {
     <//>`;
 }
 
-function MirrorDialog({ queue: q, proposal: { action, text, policy }, done }) {
+function MirrorDialog({ queue: q, first, done }) {
+  const [{ action, text, policy }, setProposal] = useState(first);
   const nodes = useNodes();
-  const send = async () => { if (await savePolicy('policies', policy)) done(true); };
+  const send = async () => {
+    const fresh = await proposalFor(q); // a proposal copies the keys of the queue's policy, which may have changed
+    if (JSON.stringify(fresh.policy) !== JSON.stringify(policy)) {
+      setProposal(fresh);
+      throw Object.assign(new Error('The policies have changed meanwhile'), { advice: 'Nothing has been saved. This is the new proposal.' });
+    }
+    if (await savePolicy('policies', policy)) done(true);
+  };
   return html`
     <${Dialog} title=${`Mirror “${q.name}”`} done=${done}>
       <${Form} send=${send} button=${action === 'change' ? 'Change policy' : 'Create policy'} cols=${false}

@@ -63,7 +63,7 @@ function Loss({ steps }) {
   const parts = [known > 0 && plural(known, 'message'), unknown > 0 && `all messages of ${plural(unknown, 'unavailable queue')}`].filter(Boolean);
   return parts.length > 0 && html`
     <${Note} tone="warn" title=${`This discards ${parts.join(' and ')}`}>
-      Messages that join them before you confirm are discarded too. None is dead-lettered.
+      A queue that grows much before you confirm is left alone. No message is dead-lettered.
     <//>`;
 }
 

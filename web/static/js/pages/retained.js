@@ -8,6 +8,7 @@ import { Page, Card, Empty, Loaded, Note } from '../ui/parts.js';
 import { Field, Form, Select, useForm } from '../ui/forms.js';
 import { useVhosts } from '../ui/choices.js';
 import { ask, attempt, confirm, say, Dialog } from '../ui/dialog.js';
+import { confirmLoss } from '../ui/loss.js';
 import { Message } from '../ui/message.js';
 import { useScope } from '../ui/shell.js';
 import { Table } from '../ui/table.js';
@@ -73,21 +74,24 @@ function Filters({ search, vhosts, again }) {
     <//>`;
 }
 
-/** How many messages a search matches, as far as one page tells. @param {RetainedPage} page @param {Search} search @param {boolean} first */
-function matching(page, { prefix }, first) {
+/** How many messages a search matches, as far as its first page tells. @param {RetainedPage} page @param {string} prefix */
+function matching(page, prefix) {
   if (!prefix) return plural(page.total, 'message');
-  return `${first && !page.cursor ? '' : 'more than '}${plural(page.messages.length, 'message')}`;
+  return `${page.cursor ? 'more than ' : ''}${plural(page.messages.length, 'message')}`;
 }
 
-/** @param {Search} search @param {string} amount @param {() => void} again */
-const purge = ({ vhost, prefix }, amount, again) => confirm({
+/** @param {Search} search @param {string} [cursor] */
+const pathOf = ({ vhost, prefix }, cursor) => at('mqtt', 'retained', vhost) + query({ prefix, cursor, limit: pageSize, truncate: previewBytes });
+
+/** @param {Search} search @param {() => void} again */
+const purge = ({ vhost, prefix }, again) => confirmLoss(pathOf({ vhost, prefix }), (page) => ({
   title: 'Delete retained messages?', action: 'Delete messages', word: 'delete', next: again,
-  lost: [`Every retained message in the virtual host “${vhost}”${prefix && ` whose topic begins with “${prefix}”`}: ${amount}`],
+  lost: [`Every retained message in the virtual host “${vhost}”${prefix && ` whose topic begins with “${prefix}”`}: ${matching(page, prefix)}`],
   run: async () => {
     const { deleted, refused } = await request('DELETE', `${at('mqtt', 'retained', vhost)}?prefix=${encodeURIComponent(prefix)}`);
     say(`${plural(deleted, 'message')} deleted`, refused > 0 ? `${plural(refused, 'message')} kept for lack of the write permission` : undefined);
   },
-});
+}));
 
 /** @param {{page: RetainedPage, search: Search, first: boolean, again: () => void}} props first: the page starts with the first topic */
 function Topics({ page, search, first, again }) {
@@ -104,7 +108,7 @@ function Topics({ page, search, first, again }) {
           ${!first && html`<a class="btn small" href=${href(['retained'], search)}>First</a>`}
           ${page.cursor && html`<a class="btn small" href=${href(['retained'], { ...search, cursor: page.cursor })}>Next</a>`}
           ${page.messages.length > 0 && html`
-            <button type="button" class="btn small danger" onClick=${() => purge(search, matching(page, search, first), again)}>
+            <button type="button" class="btn small danger" onClick=${() => purge(search, again)}>
               ${search.prefix ? 'Delete all matches' : 'Delete all'}</button>`}
         </div>
       </div>
@@ -116,8 +120,7 @@ function Topics({ page, search, first, again }) {
 
 /** @param {{search: Search, vhosts: string[], cursor?: string}} props */
 function Found({ search, vhosts, cursor }) {
-  const path = at('mqtt', 'retained', search.vhost) + query({ prefix: search.prefix, cursor, limit: pageSize, truncate: previewBytes });
-  const poll = usePoll(path, { once: true });
+  const poll = usePoll(pathOf(search, cursor), { once: true });
   return html`
     <${Filters} search=${search} vhosts=${vhosts} again=${poll.again} />
     <${Loaded} poll=${poll}>${(page) => html`<${Topics} page=${page} search=${search} first=${!cursor} again=${poll.again} />`}<//>`;

@@ -8,7 +8,7 @@ import { go, href, queueHref } from '../core/router.js';
 import { count, plural } from '../core/format.js';
 import { Fold, Loaded } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
-import { confirm } from '../ui/dialog.js';
+import { confirmLoss } from '../ui/loss.js';
 import { trackingPath, behind } from './stream.js';
 
 const lagPace = 5000; // ms; polled, because a page may follow only a few topics live
@@ -29,21 +29,21 @@ const columns = (vhost) => [
   { id: 'lag', label: 'Lag by group', cell: (p) => html`<${Lag} vhost=${vhost} name=${p.name} />` },
 ];
 
-function remove(s) {
-  return confirm({
-    title: `Delete the super stream “${s.name}”?`, action: 'Delete super stream', word: s.messages > 1000 ? s.name : undefined,
-    lost: ['its exchange', plural(s.partitions.length, 'partition'), plural(s.messages ?? 0, 'message'), 'the offsets of its groups'],
-    run: () => del(at('stream', 'super-streams', s.vhost, s.name), { parts: [at('exchanges', s.vhost, s.name), at('stream', s.vhost)] }),
-    said: `Super stream “${s.name}” deleted`, next: () => go(href(['exchanges'])),
-  });
-}
+const remove = (path) => confirmLoss(path, (s) => ({
+  title: `Delete the super stream “${s.name}”?`, action: 'Delete super stream', word: s.messages > 1000 ? s.name : undefined,
+  lost: ['its exchange', plural(s.partitions.length, 'partition'), plural(s.messages ?? 0, 'message'), 'the offsets of its groups'],
+  messages: s.messages ?? 0,
+  run: (params) => del(path, { params, parts: [at('exchanges', s.vhost, s.name), at('stream', s.vhost)] }),
+  said: `Super stream “${s.name}” deleted`, next: () => go(href(['exchanges'])),
+}));
 
 /** @param {{exchange: object}} props */
 export function Partitions({ exchange: x }) {
-  const poll = usePoll(at('stream', 'super-streams', x.vhost, x.name));
+  const path = at('stream', 'super-streams', x.vhost, x.name);
+  const poll = usePoll(path);
   return html`
     <${Fold} id="exchange.partitions" title="Partitions" count=${poll.data?.partitions.length} flush side=${poll.data && may.operate() && html`
-      <button type="button" class="btn danger small" onClick=${() => remove(poll.data)}>Delete with partitions</button>`}>
+      <button type="button" class="btn danger small" onClick=${() => remove(path)}>Delete with partitions</button>`}>
       <${Loaded} poll=${poll}>${(s) => html`<${SmallTable} label="Partitions" columns=${columns(x.vhost)} rows=${s.partitions} keyOf=${(p) => p.name} stacks />`}<//>
     <//>`;
 }

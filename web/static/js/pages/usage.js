@@ -1,6 +1,6 @@
 /** What each virtual host, queue and node stores, and the quotas of virtual hosts. */
 import { html } from '../core/dom.js';
-import { at, get, put, request } from '../core/api.js';
+import { at, get, ifVersion, put, request } from '../core/api.js';
 import { may } from '../core/session.js';
 import { refresh, usePoll } from '../core/poll.js';
 import { href, queueHref, exchangeHref } from '../core/router.js';
@@ -89,13 +89,14 @@ const cancel = (done) => html`<button type="button" class="btn" onClick=${() => 
 function Quotas({ vhost: v, done }) {
   const before = { size: v.max_stored_bytes === null ? '' : String(Number((v.max_stored_bytes / mebibyte).toPrecision(7))), rate: String(v.max_publish_rate ?? '') };
   const [f, on] = useForm(before);
-  const save = (name, text, unit) => {
+  const save = (name, shown, text, unit) => {
     const path = at('vhost-limits', v.name, name);
-    return text.trim() === '' ? request('DELETE', path) : put(path, { value: Math.ceil(Number(text) * unit) });
+    const headers = shown === null ? {} : ifVersion(String(shown)); // “none” also stands for a negative limit
+    return text.trim() === '' ? request('DELETE', path, { headers }) : put(path, { value: Math.ceil(Number(text) * unit) }, { headers });
   };
   const send = async () => {
-    if (f.size !== before.size) await save('max-stored-bytes', f.size, mebibyte);
-    if (f.rate !== before.rate) await save('max-publish-rate', f.rate, 1);
+    if (f.size !== before.size) await save('max-stored-bytes', v.max_stored_bytes, f.size, mebibyte);
+    if (f.rate !== before.rate) await save('max-publish-rate', v.max_publish_rate, f.rate, 1);
     done(true);
     say(`Quotas of “${v.name}” saved`);
     refresh();

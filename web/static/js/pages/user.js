@@ -1,22 +1,23 @@
 /** One user: tags, permissions and login settings. */
-import { html, useEffect } from '../core/dom.js';
-import { at, put } from '../core/api.js';
+import { html } from '../core/dom.js';
+import { at } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { session } from '../core/session.js';
-import { usePoll, refresh } from '../core/poll.js';
+import { usePoll } from '../core/poll.js';
 import { go, href } from '../core/router.js';
 import { plural } from '../core/format.js';
 import { allowed, limitsOf, tagList } from '../domain/users.js';
 import { Page, Fold, Loaded, Badge, Note, Card, Facts } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
-import { Form, useForm } from '../ui/forms.js';
-import { UserFields, userBody } from '../ui/user-fields.js';
+import { Form } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
+import { UserFields, userBody, userValues } from '../ui/user-fields.js';
 import { Permissions } from '../ui/permissions.js';
 import { confirm, say } from '../ui/dialog.js';
 
 /** @param {{name: string}} props */
 export function UserPage({ name }) {
-  const poll = usePoll(at('users', name));
+  const poll = usePoll(`${at('users', name)}?version=true`);
   const permissions = usePoll(at('users', name, 'permissions'));
   const u = poll.data;
   const tags = tagList(u?.tags);
@@ -58,16 +59,17 @@ const details = (user) => [
 ];
 
 function Update({ user }) {
-  const [f, on, set] = useForm({ login: user.password_hash ? 'keep' : 'none', password: '', again: '', tags: tagList(user.tags).join(', ') });
-  useEffect(() => on('tags')(tagList(user.tags).join(', ')), [String(user.tags)]);
+  const edit = useEdit(user.name, user, userValues);
+  const { values: f, on } = edit;
   const send = async () => {
-    await put(at('users', user.name), userBody(f, user));
+    await edit.save(at('users', user.name), userBody(f, user));
     say(`User “${user.name}” updated`);
-    set({ ...f, login: f.login === 'password' ? 'keep' : f.login, password: '', again: '' });
-    refresh();
   };
   return html`
     <${Fold} id="user.update" title="Update this user" open=${false}>
-      <${Form} send=${send} button="Update user" label="Update this user"><${UserFields} values=${f} on=${on} update /><//>
+      <${Form} send=${send} button="Update user" label="Update this user">
+        <${UserFields} values=${f} on=${on} update />
+        <${Conflict} edit=${edit} />
+      <//>
     <//>`;
 }

@@ -1,16 +1,17 @@
 /** The user list, and the form to add one. */
 import { html, useEffect, useMemo, useRef, useState } from '../core/dom.js';
-import { at, put } from '../core/api.js';
-import { usePoll, refresh } from '../core/poll.js';
+import { at } from '../core/api.js';
+import { usePoll } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
 import { limitsOf, tagList } from '../domain/users.js';
 import { Page, Card, Badge, Empty } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
-import { Form, Field, Select, Tick, useForm } from '../ui/forms.js';
+import { Form, Field, Select, Tick } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { ClientURLs } from '../ui/client-urls.js';
 import { useScope } from '../ui/shell.js';
-import { UserFields, userBody } from '../ui/user-fields.js';
+import { UserFields, userBody, userValues } from '../ui/user-fields.js';
 import { say } from '../ui/dialog.js';
 import { GuestNote } from './users-guest.js';
 
@@ -36,7 +37,7 @@ const columns = [
 
 /** The page. */
 export function Users() {
-  const poll = usePoll('/users');
+  const poll = usePoll('/users?version=true');
   const permissions = usePoll('/permissions');
   const vhosts = useMemo(() => group(permissions.data, (p) => p.user, (p) => p.vhost), [permissions.data]);
   const rows = useMemo(() => poll.data?.map((u) => ({ ...u, vhosts: permissions.data && (vhosts.get(u.name) || []) })), [poll.data, vhosts]);
@@ -45,27 +46,29 @@ export function Users() {
       ${poll.data?.some((u) => u.name === 'guest') && html`<${GuestNote} />`}
       <${LocalList} id="users" noun="users" rows=${rows} poll=${poll} columns=${columns} keyOf=${(u) => u.name} textOf=${(u) => u.name}
         empty=${html`<${Empty} icon="user" title="No users" />`} />
-      <${AddUser} known=${poll.data || []} />
+      <${AddUser} known=${poll.data} />
     <//>`;
 }
 
-const blank = { name: '', login: 'password', password: '', again: '', tags: '', vhost: '' };
 const fullAccess = { configure: '.*', write: '.*', read: '.*' };
 
 function AddUser({ known }) {
   const { vhosts } = useScope();
-  const [f, on, set] = useForm(blank);
+  const [name, setName] = useState('');
+  const edit = useEdit(known && name, known?.find((u) => u.name === name), (u) => ({ ...userValues(u), login: 'password', vhost: '' }));
+  const f = { ...edit.values, name };
+  const { on } = edit;
   const [added, setAdded] = useState(null);
-  const exists = known.some((u) => u.name === f.name);
+  const exists = Boolean(edit.base);
   const send = async () => {
     const grants = !exists && f.vhost !== '';
     // One request creates the user and its permissions, so a failure leaves neither.
-    await put(at('users', f.name), { ...userBody(f), permissions: grants ? { [f.vhost]: fullAccess } : undefined });
+    await edit.save(at('users', f.name), { ...userBody(f), permissions: grants ? { [f.vhost]: fullAccess } : undefined });
     if (exists) say(`User “${f.name}” updated`);
     else say(`User “${f.name}” created`, grants ? '' : 'Give it permissions in a virtual host on its page.');
     setAdded(grants ? f : null);
-    set(blank);
-    refresh();
+    setName('');
+    edit.restart();
   };
   const hint = f.vhost
     ? 'The user may declare, delete, publish and consume there. You can narrow that on the user’s page.'
@@ -73,11 +76,12 @@ function AddUser({ known }) {
   return html`
     <${Card} title="Add a user">
       <${Form} send=${send} button=${exists ? 'Replace user' : 'Add user'} danger=${exists} label="Add a user">
-        <${Field} label="Username" value=${f.name} set=${on('name')} required autocomplete="off"
+        <${Field} label="Username" value=${f.name} set=${setName} required autocomplete="off"
           fault=${exists ? 'This user exists: its password and tags would be replaced' : ''} />
         <${UserFields} values=${f} on=${on} />
         ${!exists && html`
           <${Select} label="Access to virtual host" value=${f.vhost} set=${on('vhost')} options=${[['', 'None yet'], ...vhosts]} hint=${hint} />`}
+        <${Conflict} edit=${edit} />
       <//>
     <//>
     ${added && html`<${Added} key=${added.name} user=${added} />`}`;

@@ -12,7 +12,8 @@ import { useRange, RangePick } from '../ui/period.js';
 import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
 import { useFindings } from '../ui/findings.js';
 import { Permissions } from '../ui/permissions.js';
-import { confirm, attempt } from '../ui/dialog.js';
+import { attempt } from '../ui/dialog.js';
+import { confirmLoss } from '../ui/loss.js';
 import { Undo } from '../ui/undo.js';
 
 const start = (vhost, node) => attempt(() => post(at('vhosts', vhost, 'start', node)), 'Virtual host started').then(refresh);
@@ -44,16 +45,17 @@ export function VhostPage({ name }) {
   const queues = usePoll(at('queues', name) + '?page=1&page_size=1&columns=name');
   const someDown = useFindings().cluster.data?.queues_down > 0;
   const v = poll.data;
-  const remove = () => confirm({
-    title: `Delete the virtual host “${name}”?`, action: 'Delete virtual host', word: name,
+  const remove = () => confirmLoss(path, ({ messages = 0 }) => ({
+    title: `Delete the virtual host “${name}”?`, action: 'Delete virtual host', word: name, messages,
     lost: [
       queues.data ? plural(queues.data.total_count, 'queue') : 'all its queues',
-      v ? plural(v.messages ?? 0, 'message') + (someDown ? ', and those in queues that are unavailable now' : '') : 'all its messages',
+      plural(messages, 'message') + (someDown ? ', and those in queues that are unavailable now' : ''),
       'all its exchanges, bindings, policies, limits and permissions', 'clients in it are disconnected',
     ],
     more: () => html`<${Undo} vhost=${name} />`,
-    run: () => del(path, { parts: [at('queues', name)] }), said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),
-  });
+    run: (params) => del(path, { params, parts: [at('queues', name)] }),
+    said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),
+  }));
   return html`
     <${Page} title=${name} crumbs=${[['Virtual hosts', '#/vhosts']]} lead=${v?.description} tags=${tagList(v?.tags).map((t) => html`<${Badge}>${t}<//>`)}
       actions=${html`

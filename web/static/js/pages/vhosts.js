@@ -1,15 +1,16 @@
 /** The virtual host list, and the form to add one. */
-import { html, useMemo } from '../core/dom.js';
-import { at, get, put } from '../core/api.js';
+import { html, useMemo, useState } from '../core/dom.js';
+import { at, get } from '../core/api.js';
 import { session } from '../core/session.js';
-import { usePoll, refresh } from '../core/poll.js';
+import { usePoll } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
 import { bytes, byteRate, count, rate, rateOf } from '../core/format.js';
 import { tagList } from '../domain/users.js';
 import { Page, Card, Empty, State, Badge } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
-import { Form, Field, Select, useForm } from '../ui/forms.js';
+import { Form, Field, Select } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { say } from '../ui/dialog.js';
 
 // vhostState is the worst state of a virtual host on its nodes.
@@ -38,7 +39,7 @@ const columns = [
 
 /** The page. */
 export function Vhosts() {
-  const poll = usePoll('/vhosts');
+  const poll = usePoll('/vhosts?version=true');
   const permissions = usePoll('/permissions');
   const users = useMemo(() => group(permissions.data, (p) => p.vhost, (p) => p.user), [permissions.data]);
   const rows = useMemo(() => poll.data?.map((v) => ({ ...v, users: permissions.data && (users.get(v.name) || []) })), [poll.data, users]);
@@ -46,34 +47,39 @@ export function Vhosts() {
     <${Page} title="Virtual hosts" lead="Isolated namespaces in one broker, each with its own queues and exchanges.">
       <${LocalList} id="vhosts" noun="virtual hosts" rows=${rows} poll=${poll} columns=${columns} keyOf=${(v) => v.name} textOf=${(v) => v.name}
         empty=${html`<${Empty} title="No virtual hosts" />`} stacks />
-      <${AddVhost} known=${poll.data || []} />
+      <${AddVhost} known=${poll.data} />
     <//>`;
 }
 
 const types = [['', 'Node default'], ['classic', 'Classic'], ['quorum', 'Quorum'], ['stream', 'Stream']];
 
+const valuesOf = (v) => ({ description: v?.description ?? '', tags: tagList(v?.tags).join(', '), type: v?.metadata?.default_queue_type ?? '' });
+
 function AddVhost({ known }) {
-  const blank = { name: '', description: '', tags: '', type: '' };
-  const [f, on, set] = useForm(blank);
-  const exists = known.some((v) => v.name === f.name);
+  const [name, setName] = useState('');
+  const edit = useEdit(known && name, known?.find((v) => v.name === name), valuesOf);
+  const f = { ...edit.values, name };
+  const { on } = edit;
+  const exists = Boolean(edit.base);
   const send = async () => {
     const body = { description: f.description, tags: f.tags };
     if (f.type) Object.assign(body, { defaultqueuetype: f.type, default_queue_type: f.type });
-    await put(at('vhosts', f.name), body);
+    await edit.save(at('vhosts', f.name), body);
     // The node grants nothing to a user whose permissions come from LDAP or a token.
     const granted = !exists && (await get(at('vhosts', f.name, 'permissions')).catch(() => [])).some((p) => p.user === session()?.name);
     say(`Virtual host “${f.name}” ${exists ? 'updated' : 'created'}`, granted ? 'You have all permissions in it.' : '');
-    set(blank);
-    refresh();
+    setName('');
+    edit.restart();
   };
   return html`
     <${Card} title="Add a virtual host">
       <${Form} send=${send} button=${exists ? 'Update virtual host' : 'Add virtual host'} label="Add a virtual host">
-        <${Field} label="Name" value=${f.name} set=${on('name')} required
-          fault=${exists ? 'This virtual host exists: its description and tags would be replaced' : ''} />
+        <${Field} label="Name" value=${f.name} set=${setName} required
+          fault=${exists ? 'This virtual host exists, and would be updated' : ''} />
         <${Field} label="Description" value=${f.description} set=${on('description')} />
         <${Field} label="Tags" value=${f.tags} set=${on('tags')} hint="Separated by commas" />
         <${Select} label="Default queue type" value=${f.type} set=${on('type')} options=${types} hint="For queues declared without a type" />
+        <${Conflict} edit=${edit} />
       <//>
     <//>`;
 }

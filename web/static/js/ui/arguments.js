@@ -1,5 +1,6 @@
 /** An editor for name, value and type rows, which suggests and explains known names. */
 import { html, useRef, useLayoutEffect } from '../core/dom.js';
+import { exactNumber } from '../core/api.js';
 import { say, keyOf } from '../domain/keys.js';
 import { retryWaits } from '../domain/retries.js';
 import { count } from '../core/format.js';
@@ -7,14 +8,15 @@ import { Icon } from './icons.js';
 import { KeySearch } from './key-search.js';
 
 const types = [['string', 'String'], ['number', 'Number'], ['boolean', 'Boolean'], ['list', 'List']];
+const exactTypes = [...types, ['json', 'JSON']];
 const plainTypes = { number: 'number', ms: 'number', bytes: 'number', boolean: 'boolean', list: 'list' };
 const typeOf = (known) => plainTypes[known?.type] || 'string';
 
 /** Converts rows to an object for the API. Throws a readable error if a value does not match its type. @param {object[]} rows */
 export function toObject(rows) {
   const out = {};
-  for (const { name, value, type } of rows) {
-    if (name.trim() !== '') out[name.trim()] = convert(name, value, type);
+  for (const { name, value, type, original } of rows) {
+    if (name.trim() !== '') out[name.trim()] = original ?? convert(name, value, type);
   }
   return out;
 }
@@ -23,7 +25,7 @@ function convert(name, value, type) {
   const fault = (text) => Object.assign(new Error(`“${name}” ${text}`), { advice: '', reason: '' });
   switch (type) {
     case 'number': {
-      const n = Number(value);
+      const n = exactNumber(String(value).trim());
       if (String(value).trim() === '' || Number.isNaN(n)) throw fault(`must be a number, not “${value}”`);
       return n;
     }
@@ -37,24 +39,33 @@ function convert(name, value, type) {
   }
 }
 
-const typeOfValue = (value) => (Array.isArray(value) ? 'list' : ['number', 'boolean'].includes(typeof value) ? typeof value : 'string');
+function typeOfValue(value) {
+  const type = typeof value?.valueOf(); // a long integer is an object; see exactNumber
+  if (type === 'number' || type === 'boolean') return type;
+  return Array.isArray(value) ? 'list' : 'string';
+}
 
-/** Converts an object to editable rows. @param {Record<string,*>} values */
+/**
+ * Converts an object to editable rows. A row keeps its original value until it is edited, because the text of a list
+ * or a table does not tell what it was.
+ * @param {Record<string,*>} values
+ */
 export const toRows = (values) => Object.entries(values || {}).map(([name, value]) => ({
-  name, value: Array.isArray(value) ? value.join(', ') : String(value), type: typeOfValue(value),
+  name, value: Array.isArray(value) ? value.join(', ') : String(value), type: typeOfValue(value), original: value,
 }));
 
 /**
- * @param {{label: string, rows: object[], set: Function, offers?: import('../domain/keys.js').Known[]}} props
+ * @param {{label: string, rows: object[], set: Function, offers?: import('../domain/keys.js').Known[], exact?: boolean}} props
+ * exact adds the type JSON, for a message's values in the exact form
  */
-export function ArgumentsEditor({ label, rows, set, offers = [] }) {
+export function ArgumentsEditor({ label, rows, set, offers = [], exact }) {
   const box = useRef(null);
   const focusOn = useRef(''); // selects the element that gets the focus once the rows have changed
   useLayoutEffect(() => {
     if (focusOn.current) box.current.querySelector(focusOn.current)?.focus();
     focusOn.current = '';
   }, [rows]);
-  const change = (i, patch) => set(rows.map((r, j) => (j === i ? { ...r, ...patch } : r)));
+  const change = (i, patch) => set(rows.map((r, j) => (j === i ? { ...r, ...patch, original: undefined } : r)));
   const add = (k) => {
     const fresh = { name: k.name, value: k.type === 'choice' ? k.choices[0] : k.type === 'boolean' ? 'true' : '', type: typeOf(k) };
     const kept = rows.filter((r) => !k.name || r.name !== '' || r.value !== '');
@@ -71,7 +82,8 @@ export function ArgumentsEditor({ label, rows, set, offers = [] }) {
   return html`
     <fieldset class="wide pairs" ref=${box}><legend class="label">${label}</legend>
       ${rows.map((r, i) => html`
-        <${Pair} key=${i} row=${r} n=${i + 1} offers=${offers} change=${(p) => change(i, p)} remove=${() => remove(i)} />`)}
+        <${Pair} key=${i} row=${r} n=${i + 1} offers=${offers} kinds=${exact ? exactTypes : types}
+          change=${(p) => change(i, p)} remove=${() => remove(i)} />`)}
       ${waits && html`<p class="muted small" role="status">${waits}</p>`}
       ${offers.length > 0
     ? html`<${KeySearch} keys=${left} add=${add} />`
@@ -79,10 +91,11 @@ export function ArgumentsEditor({ label, rows, set, offers = [] }) {
     </fieldset>`;
 }
 
-function Pair({ row, n, offers, change, remove }) {
+function Pair({ row, n, offers, kinds, change, remove }) {
   const known = offers.find((k) => k.name === row.name);
   const choices = known?.choices || (row.type === 'boolean' ? ['true', 'false'] : null);
   const rename = (name) => { const k = offers.find((o) => o.name === name); change(k && !row.value ? { name, type: typeOf(k) } : { name }); };
+  const example = { list: 'one, two', json: '{"int32": 5}' }[row.type] ?? 'value';
   return html`
     <div class="pair">
       <input aria-label=${`Key ${n}`} value=${row.name} placeholder="key" onInput=${(e) => rename(e.target.value)} spellcheck="false" autocomplete="off" />
@@ -92,11 +105,11 @@ function Pair({ row, n, offers, change, remove }) {
         ${choices.map((c) => html`<option key=${c} value=${c} selected=${c === row.value}>${c}</option>`)}
       </select>`
     : html`
-      <input aria-label=${`Value ${n}`} value=${row.value} placeholder=${row.type === 'list' ? 'one, two' : 'value'}
+      <input aria-label=${`Value ${n}`} value=${row.value} placeholder=${example}
         inputmode=${row.type === 'number' ? 'numeric' : undefined} spellcheck="false" autocomplete="off"
         onInput=${(e) => change({ value: e.target.value })} />`}
       <select aria-label=${`Type ${n}`} value=${row.type} onChange=${(e) => change({ type: e.target.value })}>
-        ${types.map(([v, text]) => html`<option key=${v} value=${v} selected=${v === row.type}>${text}</option>`)}
+        ${kinds.map(([v, text]) => html`<option key=${v} value=${v} selected=${v === row.type}>${text}</option>`)}
       </select>
       <button type="button" class="btn quiet small icon" aria-label=${`Remove ${row.name || `row ${n}`}`} onClick=${remove}><${Icon} name="close" /></button>
       ${known && html`<span class="words">${row.value === '' ? known.doc : words(row, known)}</span>`}

@@ -13,23 +13,33 @@ export function searchQuery(values) {
 }
 
 const positionsPerRequest = 100; // proxies limit the length of a URL
-const wholeBody = 2 ** 31 - 1;
 
 /**
- * Yields all matches with their whole bodies, a page at a time.
+ * Yields all matches without their bodies, a page at a time. With exact among the params, each has the whole message
+ * in its field exact.
  * @param {string} path the browse endpoint @param {Record<string,*>} params its conditions
  * @param {AbortSignal} [signal]
  */
-export const wholeMessages = async function* (path, params, signal) {
+export const allMatches = async function* (path, params, signal) {
   for (let i = 0; i < (params.position?.length ?? 1); i += positionsPerRequest) {
     const asked = { ...params, position: params.position?.slice(i, i + positionsPerRequest) };
     for (let cursor = ''; cursor !== null;) {
-      const page = await get(path + searchQuery({ ...asked, limit: 500, truncate: wholeBody, cursor }), { signal });
+      const page = await get(path + searchQuery({ ...asked, limit: 500, truncate: 0, cursor }), { signal });
       yield page.messages;
       cursor = page.cursor;
     }
   }
 };
+
+/**
+ * Reads messages again, and returns those that are still in their queue.
+ * @param {string} path the browse endpoint @param {object[]} messages @param {object} [params]
+ */
+export async function readAgain(path, messages, params) {
+  const found = [];
+  for await (const page of allMatches(path, { ...params, position: messages.map((m) => m.position) })) found.push(...page);
+  return found;
+}
 
 /**
  * @param {string} path the browse endpoint @param {object} params its conditions and order

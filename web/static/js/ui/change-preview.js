@@ -6,8 +6,9 @@ import { html, cx, useState, useEffect } from '../core/dom.js';
 import { post, query } from '../core/api.js';
 import { queueHref, exchangeHref } from '../core/router.js';
 import { count } from '../core/format.js';
+import { allowance, countedAgain } from '../domain/loss.js';
 import { Badge, Note, ErrorNote } from './parts.js';
-import { confirm } from './dialog.js';
+import { confirm, say } from './dialog.js';
 
 /**
  * @typedef {object} Change a change that can be previewed
@@ -21,6 +22,7 @@ export const previewOf = (change, params, signal) => post(`/preview${change.path
 
 /**
  * Asks whether to make a change, and makes it. The dialog shows the preview's warnings, and offers its fixes.
+ * It asks again if the change would drop many more messages at the click.
  * @param {Change} change @param {object} preview @param {Parameters<typeof confirm>[0]} question
  * @returns {Promise<{done: boolean, fix?: object}>} fix is the one that was chosen instead of the change
  */
@@ -30,9 +32,22 @@ export async function confirmChange(change, preview, question) {
     <${Notes} notes=${preview.notes} />
     <${Fixes} fixes=${preview.fixes} choose=${(chosen) => { fix = chosen; close(false); }} />
     <${Objects} change=${change} first=${preview} />`;
-  const done = await confirm({ ...question, lost: [...preview.warnings, ...question.lost || []], more });
+  let grown;
+  const run = async () => {
+    const fresh = await previewOf(change);
+    if (dropped(fresh) > allowance(dropped(preview))) grown = fresh;
+    else await question.run();
+  };
+  const { said, next, ...rest } = question;
+  const done = await confirm({ ...rest, run, lost: [...preview.warnings, ...question.lost || []], more });
+  if (done && grown) return confirmChange(change, grown, { ...question, notice: countedAgain });
+  if (done && said) say(said);
+  if (done) next?.();
   return { done, fix };
 }
+
+// dropped counts the messages that a change removes from the queues on a preview's first page, where the losers are.
+const dropped = (preview) => preview.items.reduce((sum, o) => sum + (o.messages_dropped ?? 0), 0);
 
 function noteTitle(n) {
   const one = n.count === 1;

@@ -129,7 +129,7 @@ export function Dialog({ title, wide, class: className, done, children }) {
     </dialog>`;
 }
 
-function Confirm({ title, text, details, lost, more, action, word, run, done }) {
+function Confirm({ title, notice, text, details, lost, more, action, word, run, done }) {
   const [typed, setTyped] = useState('');
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
@@ -148,6 +148,7 @@ function Confirm({ title, text, details, lost, more, action, word, run, done }) 
   return html`
     <${Dialog} title=${title} done=${done}>
       <form class="stack" onSubmit=${submit}>
+        ${notice && html`<p class="strong" role="alert">${notice}</p>`}
         ${text && html`<p>${text}</p>`}
         ${details && html`<ul aria-label="What will change">${details.map((d) => html`<li>${d}</li>`)}</ul>`}
         ${lost?.length > 0 && html`
@@ -170,9 +171,9 @@ function Confirm({ title, text, details, lost, more, action, word, run, done }) 
 
 /**
  * Asks for confirmation of a destructive action, lists what will be lost, and runs the action.
- * @param {{title: string, text?: string, details?: string[], lost?: string[], more?: (close: Function) => *, action: string, word?: string,
+ * @param {{title: string, notice?: string, text?: string, details?: string[], lost?: string[], more?: (close: Function) => *, action: string, word?: string,
  *   run: () => Promise<*>, said?: string, next?: () => void}} props
- * more returns further content; word must be typed to confirm; said is the success toast; next runs afterwards
+ * notice says why it asks again; more returns further content; word must be typed to confirm; said is the success toast; next runs afterwards
  * @returns {Promise<boolean>} whether it was done
  */
 export async function confirm({ said, next, ...question }) {

@@ -1,13 +1,14 @@
 /** Permissions of a user or in a virtual host: lists with Clear, and forms to set them. */
-import { html } from '../core/dom.js';
-import { at, put, exchangeName } from '../core/api.js';
+import { html, useState } from '../core/dom.js';
+import { at, exchangeName } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { exchangeLabel } from '../core/format.js';
 import { SmallTable } from './table.js';
 import { Fold, Empty, Loaded } from './parts.js';
-import { Form, Field, Select, useForm } from './forms.js';
+import { Form, Field, Select } from './forms.js';
+import { Conflict, useEdit } from './edit.js';
 import { confirm, say } from './dialog.js';
 import { useVhosts, useNames } from './choices.js';
 
@@ -37,8 +38,8 @@ const clearTopic = (p) => clearing(
  * @param {{of: 'user'|'vhost', name: string}} props the user or virtual host whose permissions are shown
  */
 export function Permissions({ of, name }) {
-  const poll = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'permissions'));
-  const topic = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'topic-permissions'));
+  const poll = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'permissions') + '?version=true');
+  const topic = usePoll(at(of === 'user' ? 'users' : 'vhosts', name, 'topic-permissions') + '?version=true');
   const none = html`
     <${Empty} icon="user" title="No permissions">
       ${of === 'user' ? 'This user cannot use any virtual host.' : 'None of the broker’s own users can use this virtual host.'} Set a permission below.
@@ -48,14 +49,14 @@ export function Permissions({ of, name }) {
       <${Loaded} poll=${poll}>${(rows) => html`
         <${SmallTable} label="Permissions" columns=${[subject(of), ...patterns, action(clear)]} rows=${rows}
           keyOf=${(p) => `${p.user} ${p.vhost}`} empty=${none} />`}<//>
-      <${SetPermission} of=${of} name=${name} />
+      <${SetPermission} of=${of} name=${name} rows=${poll.data} />
     <//>
     <${Fold} id=${`${of}.topic`} title="Topic permissions" count=${topic.data?.length} open=${false}>
       <p class="muted prose">They restrict the routing keys allowed on a topic exchange. Without an entry, all keys are allowed.</p>
       <${Loaded} poll=${topic}>${(rows) => html`
         <${SmallTable} label="Topic permissions" columns=${[subject(of), exchange, ...patterns.slice(1), action(clearTopic)]} rows=${rows}
           keyOf=${(p) => `${p.user} ${p.vhost} ${p.exchange}`} empty=${html`<p class="muted">None are set.</p>`} />`}<//>
-      <${SetTopic} of=${of} name=${name} />
+      <${SetTopic} of=${of} name=${name} rows=${topic.data} />
     <//>`;
 }
 
@@ -69,36 +70,46 @@ function Other({ of, value, set }) {
 
 const whose = (of, name, other) => (of === 'user' ? [other, name] : [name, other]);
 
-function SetPermission({ of, name }) {
-  const [f, on] = useForm({ other: '', configure: '.*', write: '.*', read: '.*' });
+const patternsOf = (p) => ({ configure: p?.configure ?? '.*', write: p?.write ?? '.*', read: p?.read ?? '.*' });
+
+function SetPermission({ of, name, rows }) {
+  const [other, setOther] = useState('');
+  const [vhost, user] = whose(of, name, other);
+  const edit = useEdit(rows && other, rows?.find((p) => p.vhost === vhost && p.user === user), patternsOf);
+  const { values: f, on } = edit;
   const send = async () => {
-    await put(at('permissions', ...whose(of, name, f.other)), { configure: f.configure, write: f.write, read: f.read });
+    await edit.save(at('permissions', vhost, user), f);
     say('Permission set');
-    refresh();
   };
   return html`
-    <${Form} send=${send} button="Set permission" label="Set permission" disabled=${!f.other}>
-      <${Other} of=${of} value=${f.other} set=${on('other')} />
+    <${Form} send=${send} button="Set permission" label="Set permission" disabled=${!other || !rows}>
+      <${Other} of=${of} value=${other} set=${setOther} />
       <${Field} label="Configure regexp" value=${f.configure} set=${on('configure')} hint="Names it may declare and delete. Empty: none." />
       <${Field} label="Write regexp" value=${f.write} set=${on('write')} hint="Exchanges it may publish to." />
       <${Field} label="Read regexp" value=${f.read} set=${on('read')} hint="Queues it may consume from." />
+      <${Conflict} edit=${edit} />
     <//>`;
 }
 
-function SetTopic({ of, name }) {
-  const [f, on] = useForm({ other: '', exchange: 'amq.topic', write: '.*', read: '.*' });
-  const [vhost] = whose(of, name, f.other);
+function SetTopic({ of, name, rows }) {
+  const [other, setOther] = useState('');
+  const [topic, setTopic] = useState('amq.topic');
+  const [vhost, user] = whose(of, name, other);
+  const own = rows?.filter((p) => p.vhost === vhost && p.user === user) ?? []; // these have one version together
+  const present = own.find((p) => p.exchange === topic) ?? (own[0] && { version: own[0].version });
+  const edit = useEdit(rows && [other, topic], present, patternsOf);
+  const { values: f, on } = edit;
   const exchanges = useNames('exchanges', vhost);
   const send = async () => {
-    await put(at('topic-permissions', ...whose(of, name, f.other)), { exchange: f.exchange, write: f.write, read: f.read });
+    await edit.save(at('topic-permissions', vhost, user), { exchange: topic, write: f.write, read: f.read });
     say('Topic permission set');
-    refresh();
   };
   return html`
-    <${Form} send=${send} button="Set topic permission" label="Set topic permission" disabled=${!f.other}>
-      <${Other} of=${of} value=${f.other} set=${on('other')} />
-      <${Field} label="Exchange" value=${f.exchange} set=${on('exchange')} list=${exchanges} />
+    <${Form} send=${send} button="Set topic permission" label="Set topic permission" disabled=${!other || !rows}>
+      <${Other} of=${of} value=${other} set=${setOther} />
+      <${Field} label="Exchange" value=${topic} set=${setTopic} list=${exchanges} />
       <${Field} label="Write regexp" value=${f.write} set=${on('write')} hint="Routing keys it may publish with." />
       <${Field} label="Read regexp" value=${f.read} set=${on('read')} hint="Routing keys it may bind with." />
+      <${Conflict} edit=${edit} />
     <//>`;
 }

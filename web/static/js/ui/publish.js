@@ -1,75 +1,103 @@
 /** A form that publishes one message. */
 import { html, useState } from '../core/dom.js';
-import { at, post, exchangeName } from '../core/api.js';
+import { at, post, query, exchangeName } from '../core/api.js';
+import { useKept } from '../core/kept.js';
 import { refresh } from '../core/poll.js';
-import { Form, Field, Select, useForm } from './forms.js';
-import { ArgumentsEditor, toObject, toRows } from './arguments.js';
+import { session } from '../core/session.js';
+import { blankDraft, draftOf, edited, lineOf } from '../domain/exact.js';
+import { Form, Field, Select } from './forms.js';
+import { ArgumentsEditor } from './arguments.js';
 import { Note } from './parts.js';
 
 const names = ['content_type', 'content_encoding', 'correlation_id', 'reply_to', 'expiration', 'message_id', 'type', 'user_id', 'app_id'];
 const texts = names.map((name) => ({ name, label: name.replaceAll('_', ' '), type: 'text', doc: '' }));
 const numbers = ['priority', 'timestamp'].map((name) => ({ name, label: name, type: 'number', doc: '' }));
+const modes = [['2', '2 – persistent'], ['1', '1 – not persistent']];
 
-const Result = ({ routed }) => (routed
-  ? html`<${Note} tone="ok" title="Message published">The exchange has found a destination for it.<//>`
-  : html`
-    <${Note} tone="warn" title="Message published, but not routed">
-      The exchange has found no queue for it, so it was dropped. The Topology page shows where a key is routed.
-    <//>`);
+const quoted = (queues) => queues.map((name) => `“${name}”`).join(', ');
+const otherKey = 'To publish it anyway, change or remove its deduplication key: the header x-deduplication-header, '
+  + 'or the header or property that the queue’s settings name, such as message_id.';
 
-const isHistory = (name) => /^x-(death|(first|last)-death-.*|delivery-count|acquired-count)$/.test(name);
+/** @param {{answer: {routed: boolean, duplicate_in: string[], maybe_duplicate_in: string[]}}} props */
+function Result({ answer }) {
+  if (answer.duplicate_in.length > 0) {
+    return html`
+      <${Note} tone="warn" title="Message dropped as a duplicate">
+        Its key is already known to ${quoted(answer.duplicate_in)}. Any other queue that it was routed to has got it. ${otherKey}
+      <//>`;
+  }
+  if (answer.maybe_duplicate_in.length > 0) {
+    return html`
+      <${Note} tone="warn" title="Message confirmed, unless it is a duplicate">
+        If its key is already known to ${quoted(answer.maybe_duplicate_in)}, it was dropped there. ${otherKey}
+      <//>`;
+  }
+  return answer.routed
+    ? html`<${Note} tone="ok" title="Message published">The exchange has found a destination for it.<//>`
+    : html`
+      <${Note} tone="warn" title="Message published, but not routed">
+        The exchange has found no queue for it, so it was dropped. The Topology page shows where a key is routed.
+      <//>`;
+}
 
-/**
- * Returns what the form begins with for a copy of a message. A dead letter is addressed as a redrive would address it.
- * The editor cannot show tables, lists or very large integers, so such headers are kept as they are.
- * @param {object} m a message from browse
- */
-function draftOf(m) {
-  const { headers = {}, delivery_mode: mode, ...properties } = Array.isArray(m.properties) ? {} : m.properties;
-  const deaths = Array.isArray(headers['x-death']) ? headers['x-death'] : [];
-  const death = deaths.find((d) => d?.reason !== 'expired') ?? deaths[0];
-  const own = Object.entries(headers).filter(([name]) => !isHistory(name));
-  return {
-    fields: {
-      exchange: exchangeName(death?.exchange ?? m.exchange), key: death?.['routing-keys']?.[0] ?? m.routing_key,
-      mode: mode === 2 ? '2' : '1', payload: m.payload, encoding: m.payload_encoding,
-    },
-    headers: toRows(Object.fromEntries(own.filter(([, v]) => typeof v !== 'object'))),
-    kept: Object.fromEntries(own.filter(([, v]) => typeof v === 'object')),
-    properties: toRows(properties),
-  };
+// ForeignUser offers a way on if the broker would refuse the property user_id.
+function ForeignUser({ properties, set }) {
+  const me = session();
+  const row = properties.find((p) => p.name === 'user_id' && p.value !== '' && p.value !== me?.name);
+  if (!row || !me || me.tags.includes('impersonator')) return null;
+  const useMine = () => set(properties.map((p) => (p === row ? { ...p, value: me.name, type: 'string' } : p)));
+  return html`
+    <div class="wide">
+      <${Note} tone="warn" title=${`The user_id is “${row.value}”`}
+        action=${html`<button type="button" class="btn small" onClick=${useMine}>Use my name</button>`}>
+        Only that user, or one with the tag “impersonator”, may publish it. Use your name, or remove the property.
+      <//>
+    </div>`;
+}
+
+// deathOf returns the death that a redrive would undo, if the message is a dead letter.
+function deathOf(message) {
+  const deaths = message?.properties?.headers?.['x-death'];
+  return Array.isArray(deaths) ? deaths.find((d) => d?.reason !== 'expired') ?? deaths[0] : undefined;
+}
+
+// copyOf returns the draft of a copy. A dead letter is addressed as a redrive would address it.
+function copyOf(message) {
+  const [draft, death] = [draftOf(message.exact), deathOf(message)];
+  return { ...draft, exchange: exchangeName(death?.exchange ?? draft.exchange), key: death?.['routing-keys']?.[0] ?? draft.key };
 }
 
 /**
- * @param {{vhost: string, exchange: string, queue?: string, original?: object}} props with a queue, the message is sent
- * to it through the default exchange; with an original, the form begins as a copy of that message
+ * @param {{vhost: string, exchange?: string, queue?: string, original?: object}} props with a queue, the message is
+ * sent to it through the default exchange; with an original from browse, the form begins as a copy of that message
+ * in that queue
  */
-export function Publish({ vhost, exchange, queue, original }) {
-  const [draft] = useState(() => original && draftOf(original));
-  const [f, on] = useForm(draft?.fields ?? { key: queue || '', mode: '2', payload: '', encoding: 'string' });
-  const [headers, setHeaders] = useState(draft?.headers ?? []);
-  const [properties, setProperties] = useState(draft?.properties ?? []);
-  const kept = Object.keys(draft?.kept ?? {});
-  const [result, setResult] = useState(null);
+export function Publish({ vhost, exchange = '', queue, original }) {
+  const [draft, setDraft] = useKept(original ? null : ['draft', vhost, exchange, queue],
+    () => (original ? copyOf(original) : blankDraft(exchange, queue ?? '')));
+  const [firstMode] = useState(draft.mode);
+  const [answer, setAnswer] = useState(null);
+  const on = (name) => (value) => setDraft((old) => ({ ...old, [name]: value }));
+  const type = (text) => setDraft((old) => ({ ...old, body: edited(old.body, text) }));
   const send = async () => {
-    setResult(null);
-    const all = headers.length + kept.length > 0 ? { ...draft?.kept, ...toObject(headers) } : undefined;
-    const props = { ...toObject(properties), delivery_mode: Number(f.mode), headers: all };
-    const path = at('exchanges', vhost, exchangeName(f.exchange ?? exchange), 'publish');
-    const answer = await post(path, { properties: props, routing_key: f.key, payload: f.payload, payload_encoding: f.encoding });
-    setResult(answer.routed);
+    setAnswer(null);
+    const path = at('exchanges', vhost, exchangeName(draft.exchange), 'messages');
+    setAnswer(await post(path + query({ queue: deathOf(original)?.queue ?? queue }), new Blob([lineOf(draft)])));
     refresh();
   };
+  const isUsual = modes.some(([mode]) => mode === firstMode);
   return html`
     <${Form} send=${send} button="Publish message" label="Publish message">
-      ${original && html`<${Field} label="Exchange" value=${f.exchange} set=${on('exchange')} required />`}
-      ${queue === undefined && html`<${Field} label="Routing key" value=${f.key} set=${on('key')} />`}
-      <${Select} label="Delivery mode" value=${f.mode} set=${on('mode')} options=${[['2', '2 – persistent'], ['1', '1 – not persistent']]} />
-      <${Select} label="Payload encoding" value=${f.encoding} set=${on('encoding')} options=${[['string', 'Text'], ['base64', 'Base64']]} />
-      <${ArgumentsEditor} label="Headers" rows=${headers} set=${setHeaders} />
-      ${kept.length > 0 && html`<p class="wide muted small break">These headers are copied too: ${kept.join(', ')}</p>`}
-      <${ArgumentsEditor} label="Properties" rows=${properties} set=${setProperties} offers=${[...texts, ...numbers]} />
-      <${Field} label="Payload" type="textarea" value=${f.payload} set=${on('payload')} wide />
-      ${result !== null && html`<div class="wide"><${Result} routed=${result} /></div>`}
+      ${original && html`<${Field} label="Exchange" value=${draft.exchange} set=${on('exchange')} required />`}
+      ${(original || queue === undefined) && html`<${Field} label="Routing key" value=${draft.key} set=${on('key')} />`}
+      <${Select} label="Delivery mode" value=${draft.mode} set=${on('mode')}
+        options=${isUsual ? modes : [...modes, [firstMode, 'As in the original – not persistent']]} />
+      <${Select} label="Payload encoding" value=${draft.encoding} set=${on('encoding')} options=${[['string', 'Text'], ['base64', 'Base64']]} />
+      <${ArgumentsEditor} label="Headers" rows=${draft.headers} set=${on('headers')} exact />
+      <${ArgumentsEditor} label="Properties" rows=${draft.properties} set=${on('properties')} offers=${[...texts, ...numbers]} exact />
+      <${ForeignUser} properties=${draft.properties} set=${on('properties')} />
+      <${Field} label="Payload" type="textarea" value=${draft.body.text} set=${type} wide
+        hint=${draft.body.ends.some((end) => end !== '\n') && 'The line ends CR and CRLF are kept.'} />
+      ${answer && html`<div class="wide"><${Result} answer=${answer} /></div>`}
     <//>`;
 }

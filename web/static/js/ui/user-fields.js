@@ -25,6 +25,12 @@ export function UserFields({ values: f, on, update }) {
     </div>`;
 }
 
+/** The values of the fields for a user, or for a new one. @param {object} [user] */
+export function userValues(user) {
+  const existing = user?.password_hash ? 'keep' : 'none';
+  return { login: user ? existing : 'password', password: '', again: '', tags: tagList(user?.tags).join(', ') };
+}
+
 /** The body of PUT users. With keep, the current hash is sent back. @param {object} f @param {object} [user] */
 export function userBody(f, user) {
   const body = { tags: tagList(f.tags).join(',') };
