@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"amqpd/broker/internal/confirm"
@@ -21,6 +20,7 @@ import (
 	"amqpd/internal/block"
 	"amqpd/internal/budget"
 	"amqpd/internal/fair"
+	"amqpd/internal/socket"
 )
 
 // Publishes to queues on other nodes go through forwarders. There is one for each other node, shared
@@ -77,7 +77,7 @@ type forwarder struct {
 	postponedBytes int                  // guarded by mu: total size of the messages in postponed
 	missed         []uint64             // owned by listen: the lists of forwardwire.AckMissed, until their AckUpTo
 	conn           net.Conn             // guarded by mu; nil while disconnected
-	raw            syscall.RawConn      // guarded by mu: conn's socket, or nil
+	direct         socket.Direct        // guarded by mu: to conn
 	nextClock      int64                // guarded by mu: see withClock
 	torn           bool                 // guarded by mu: writeNow may have ended within a message
 	downSince      time.Time            // guarded by mu: zero while connected

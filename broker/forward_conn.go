@@ -36,7 +36,7 @@ func (f *forwarder) run() {
 		}
 		f.mu.Lock()
 		f.conn, f.downSince, f.overflowed = conn, time.Time{}, false
-		f.raw, f.nextClock, f.torn = socket.Raw(conn), 0, false
+		f.direct, f.nextClock, f.torn = socket.DirectTo(conn), 0, false
 		f.skipRerouted()
 		f.breakEndedChains()
 		f.rewind()
@@ -189,14 +189,14 @@ func (f *forwarder) write(conn net.Conn) {
 // needed after all. Only take calls it, on an idle link. REQUIRES mu.
 func (f *forwarder) writeNow() bool {
 	const most = 4 << 10 // bytes
-	if f.conn == nil || f.raw == nil || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 {
+	if f.conn == nil || !f.direct.Possible() || f.writing || f.now >= f.nextClock || f.chunk != len(f.chunks)-1 {
 		return false
 	}
 	rest := f.chunks[f.chunk].bytes[f.offset:]
 	if len(rest) > most {
 		return false
 	}
-	n := socket.WriteNow(f.raw, [][]byte{rest})
+	n := f.direct.WriteNow([][]byte{rest})
 	f.sent, f.offset, f.torn = f.last, f.offset+n, n < len(rest)
 	return !f.torn
 }

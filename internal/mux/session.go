@@ -9,7 +9,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"syscall"
 
 	"amqpd/internal/socket"
 )
@@ -45,8 +44,8 @@ var errProtocol = errors.New("mux: invalid frame")
 // session is one end of a connection. One goroutine reads it, and another writes it.
 type session struct {
 	conn   net.Conn
-	accept func(net.Conn)  // starts the handler of a new stream; nil on the side that dialled
-	raw    syscall.RawConn // nil if conn is not a plain socket
+	accept func(net.Conn) // starts the handler of a new stream; nil on the side that dialled
+	direct socket.Direct  // to conn
 
 	mu       sync.Mutex         // guards the fields below, and those of all streams
 	streams  map[uint64]*stream // the streams that neither side has closed
@@ -65,7 +64,7 @@ type session struct {
 }
 
 func newSession(conn net.Conn) *session {
-	s := &session{conn: conn, raw: socket.Raw(conn), streams: map[uint64]*stream{}}
+	s := &session{conn: conn, direct: socket.DirectTo(conn), streams: map[uint64]*stream{}}
 	s.writable.L = &s.mu
 	socket.LimitUnsent(conn, batchSize) // on a slow link, every stream would wait behind megabytes
 	return s
@@ -152,7 +151,7 @@ func appendHeader(to []byte, kind byte, id uint64, size int) []byte {
 // batch, unless no other stream is writing. REQUIRES mu, which it releases meanwhile.
 func (s *session) sendDirectly(st *stream, buffers [][]byte) (taken int) {
 	alone := s.sender == st
-	if s.sender = st; s.raw == nil || s.busy || len(s.batch) > 0 || len(buffers[0]) < directFrom && len(buffers) == 1 && !alone {
+	if s.sender = st; !s.direct.Possible() || s.busy || len(s.batch) > 0 || len(buffers[0]) < directFrom && len(buffers) == 1 && !alone {
 		return 0
 	}
 	frames, headers := s.frames[:0], s.headers[:0]
@@ -170,7 +169,7 @@ func (s *session) sendDirectly(st *stream, buffers [][]byte) (taken int) {
 	st.setUnacked(st.unacked + taken)
 	s.busy = true
 	s.mu.Unlock()
-	sent := socket.WriteNow(s.raw, frames)
+	sent := s.direct.WriteNow(frames)
 	s.mu.Lock()
 	s.busy = false
 	var rest []byte // goes before the frames that were added meanwhile

@@ -31,6 +31,30 @@ func WriteNow(raw syscall.RawConn, buffers [][]byte) int {
 	return n
 }
 
+// Direct writes to a connection without waiting, with or without TLS, which saves waking the goroutine that would wait. The
+// connection must have no write deadline.
+type Direct struct {
+	raw       syscall.RawConn
+	encrypted *TLS
+}
+
+// DirectTo returns the Direct of conn.
+func DirectTo(conn net.Conn) Direct {
+	encrypted, _ := conn.(*TLS)
+	return Direct{Raw(conn), encrypted}
+}
+
+// Possible reports whether the connection has a socket, without which WriteNow must not be called.
+func (d Direct) Possible() bool { return d.raw != nil || d.encrypted != nil }
+
+// WriteNow is like the function of that name.
+func (d Direct) WriteNow(buffers [][]byte) int {
+	if d.encrypted != nil {
+		return d.encrypted.writeNow(buffers)
+	}
+	return WriteNow(d.raw, buffers)
+}
+
 // attempt is the state of a WriteNow. A closure would cost each write two allocations.
 type attempt struct {
 	buffers [][]byte

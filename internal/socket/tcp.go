@@ -105,8 +105,12 @@ func opError(call string, err error) error {
 	return &net.OpError{Op: call, Net: "tcp", Err: os.NewSyscallError(call, err)}
 }
 
-// WriteAll is buffers.WriteTo, except that a single buffer goes through Write, which may be quiet.
+// WriteAll is buffers.WriteTo, except that a single buffer goes through Write, which may be quiet, and that TLS does not
+// make a system call for each buffer.
 func WriteAll(to io.Writer, buffers *net.Buffers) (err error) {
+	if encrypted, is := to.(*TLS); is {
+		return encrypted.writeAll(*buffers)
+	}
 	if len(*buffers) == 1 {
 		_, err = to.Write((*buffers)[0])
 	} else {

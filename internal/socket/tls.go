@@ -116,6 +116,39 @@ func (t *TLS) Write(p []byte) (n int, err error) {
 	return n, err
 }
 
+// writeAll is Write for several buffers, whose records share system calls. It uses up the buffers.
+func (t *TLS) writeAll(buffers [][]byte) error {
+	t.writing.Lock()
+	defer t.writing.Unlock()
+	for len(buffers) > 0 || t.Pending() {
+		n, err := t.WriteSome(buffers)
+		if err != nil {
+			return err
+		}
+		for len(buffers) > 0 && n >= len(buffers[0]) {
+			n -= len(buffers[0])
+			buffers = buffers[1:]
+		}
+		if n > 0 {
+			buffers[0] = buffers[0][n:]
+		}
+	}
+	return nil
+}
+
+// writeNow is SealNow for a caller that does not look after pending records. If the socket is full, a goroutine sends them.
+func (t *TLS) writeNow(buffers [][]byte) int {
+	if !t.writing.TryLock() {
+		return 0
+	}
+	defer t.writing.Unlock()
+	n := t.SealNow(buffers)
+	if n > 0 && t.Pending() {
+		go func() { _ = t.writeAll(nil) }() // the next Write or Read reports a broken connection
+	}
+	return n
+}
+
 // SealNow encrypts the front of the buffers until the socket is full, and returns that number of bytes. The caller must
 // then check Pending. SealNow takes nothing before the handshake is done, and leaves errors to WriteSome.
 func (t *TLS) SealNow(buffers [][]byte) int {

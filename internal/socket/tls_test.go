@@ -236,3 +236,32 @@ func TestTLS_LimitsUnreadReplies(t *testing.T) {
 	}
 	t.Errorf("%d bytes are pending", len(p.near.under.out.rest))
 }
+
+// The caller of Direct does not know of pending records, so they must leave without another write.
+func TestDirect_SendsWhatItHasTakenWhenTheSocketWasFull(t *testing.T) {
+	versions(t, func(p *pair) {
+		direct, piece := DirectTo(p.near), random(50_000)
+		var taken []byte
+		for n := len(piece); n > 0; {
+			n = direct.WriteNow([][]byte{piece})
+			taken = append(taken, piece[:n]...)
+		}
+		got := make([]byte, len(taken))
+		if n, err := io.ReadFull(p.far, got); err != nil || !bytes.Equal(got, taken) {
+			p.Errorf("the %d bytes read differ from the %d taken: %v", n, len(taken), err)
+		}
+	})
+}
+
+func TestWriteAll_KeepsTheOrderOfEncryptedBuffers(t *testing.T) {
+	versions(t, func(p *pair) {
+		buffers := net.Buffers{nil, random(13), random(3 * sealMax), nil, random(sealSize), random(1)}
+		want := slices.Concat(buffers...)
+		written := make(chan error, 1)
+		go func() { written <- WriteAll(p.near, &buffers) }()
+		p.expect(want)
+		if err := <-written; err != nil {
+			p.Error(err)
+		}
+	})
+}

@@ -6,7 +6,6 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"syscall"
 
 	"amqpd/cluster/meta"
 	"amqpd/internal/block"
@@ -28,7 +27,7 @@ type Follows interface {
 // and starts another one that writes.
 type Receiver struct {
 	conn     io.ReadWriteCloser
-	raw      syscall.RawConn // conn's socket, or nil
+	direct   socket.Direct // to conn
 	store    *store.Store
 	copies   *mirror.Copies
 	follows  Follows
@@ -51,7 +50,7 @@ type Receiver struct {
 func NewReceiver(conn io.ReadWriteCloser, s *store.Store, copies *mirror.Copies, follows Follows) *Receiver {
 	r := &Receiver{conn: conn, store: s, copies: copies, follows: follows, onLarge: func(int) {}, throttle: func() {}, wake: make(chan struct{}, 1)}
 	if nc, ok := conn.(net.Conn); ok {
-		r.raw = socket.Raw(nc)
+		r.direct = socket.DirectTo(nc)
 	}
 	return r
 }
@@ -105,12 +104,12 @@ func (r *Receiver) acknowledgeNow() bool {
 		return false
 	}
 	defer r.mu.Unlock()
-	if r.raw == nil || r.writing || len(r.out) > 0 || r.busy > 0 {
+	if !r.direct.Possible() || r.writing || len(r.out) > 0 || r.busy > 0 {
 		return false
 	}
 	if s, some := r.intake.Synced(r.store.Durable()); some {
 		r.out = s.Append(r.out)
-		r.out = slices.Delete(r.out, 0, socket.WriteNow(r.raw, [][]byte{r.out}))
+		r.out = slices.Delete(r.out, 0, r.direct.WriteNow([][]byte{r.out}))
 	}
 	return len(r.out) == 0
 }
