@@ -133,6 +133,7 @@ type registry struct {
 	streams   int                     // how many of conns are streams of shared connections
 	connsTo   map[*vhost]int          // open connections by virtual host, without relays
 	connsOf   map[string]int          // likewise by user
+	connsBy   map[string]int          // likewise by protocol
 	listeners map[net.Listener]string // with their protocols
 	announced []Listener              // served by other packages
 	stopping  bool
@@ -166,7 +167,7 @@ func Open(o Options) (*Broker, error) {
 		registry: registry{
 			vhosts: make(map[string]*vhost), delaying: make(map[*vhost]struct{}), conns: make(map[*conn]struct{}),
 			listeners: make(map[net.Listener]string),
-			connsTo:   make(map[*vhost]int), connsOf: make(map[string]int),
+			connsTo:   make(map[*vhost]int), connsOf: make(map[string]int), connsBy: make(map[string]int),
 		},
 	}
 	b.node = peer.New(peer.Options{

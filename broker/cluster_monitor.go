@@ -29,6 +29,8 @@ type clusterMonitor struct {
 	lastDrain time.Time  // last attempt to hand over leaderships
 	renewed   time.Time  // last call of renewEpochs
 	grown     *meta.View // the definitions in which growQueues last found all its work
+
+	classicReplicas int // Broker.classicReplicas at the last call of placeQueues
 }
 
 // run is the monitor's goroutine. It ends when the broker stops.
@@ -85,11 +87,17 @@ func (u *clusterMonitor) renewEpochs() {
 	}
 }
 
-// placeQueues updates placements that still lag behind the policies.
+// placeQueues updates placements that still lag behind the policies, or behind the default number of replicas, which takes
+// effect only when an upgrade is final.
 func (u *clusterMonitor) placeQueues() {
+	before := u.classicReplicas
+	u.classicReplicas = u.b.classicReplicas()
 	u.b.registry.mu.Lock()
 	defer u.b.registry.mu.Unlock()
 	for _, v := range u.b.registry.vhosts {
+		if u.classicReplicas > max(before, 1) {
+			v.placementsDue.Store(true)
+		}
 		if v.placementsDue.Load() {
 			u.b.workers.policies.Add(func(*batch) { v.placeQueues() })
 		}

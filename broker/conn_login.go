@@ -68,7 +68,7 @@ func (c *conn) authenticate(mechanism string, response []byte, vhost string) (us
 		err = fmt.Errorf("%w %q", auth.ErrMechanism, mechanism)
 	} else if claim.Credentials, err = attempt.Credentials(); err == nil {
 		present := openings.Presence(c.nc, protocol.Pipelined(c.codec), &c.life.ending)
-		user, err = c.b.loginThrough(c.b.initial.Backends, auth.Request{Claim: claim, Peer: attempt.Peer, Present: present})
+		user, err = c.b.loginThrough(c.b.initial.Backends, auth.Request{Claim: claim, Peer: attempt.Peer, Behind: protocol.Behind(c.codec), Present: present})
 	}
 	if err != nil {
 		c.refusedAs(loginRefusal(c.b, err))
@@ -271,6 +271,9 @@ func (b *Broker) enter(c *conn, name string) (*vhost, *amqp.Error) {
 	if e := b.connectionCap(); e != nil {
 		return nil, e
 	}
+	if e := b.protocolCap(c.protocol); e != nil {
+		return nil, e
+	}
 	v := b.registry.vhosts[name]
 	if v == nil {
 		return nil, amqp.NotAllowed(id, "vhost %s not found", name).Because(amqp.CauseMissing)
@@ -337,11 +340,12 @@ func (b *Broker) countOpen(who openings.Client) openings.Counts {
 	}
 }
 
-// countEntered adds n to the counts of a connection's virtual host and user. REQUIRES mu.
+// countEntered adds n to the counts of a connection's virtual host, user and protocol. REQUIRES mu.
 func (r *registry) countEntered(c *conn, n int) {
 	if c.login.entered != nil {
 		addCount(r.connsTo, c.login.entered, n)
 		addCount(r.connsOf, c.login.enteredAs, n)
+		addCount(r.connsBy, c.protocol, n)
 	}
 }
 

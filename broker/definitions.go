@@ -308,6 +308,9 @@ func (b *Broker) add(added *meta.Objects, by map[match.Object]meta.Found, owner 
 				q.watchMark()   // imported definitions may have one
 				q.mu.Unlock()
 			}
+			if b.state.View().LacksDefaultReplicas(d, b.classicReplicas()) { // it was declared on a node without that default
+				v.placementsDue.Store(true)
+			}
 			if f.By == nil {
 				v.placementsDue.Store(true)
 				todo.late.Queues = append(todo.late.Queues, d)

@@ -21,6 +21,7 @@ import (
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/exchange"
+	"amqpd/internal/reach"
 	"amqpd/policy"
 	"amqpd/queue"
 	"amqpd/store"
@@ -79,8 +80,11 @@ func (b *Broker) logFirstStart(view *meta.View) {
 	if d.Password == "guest" {
 		password = d.Password
 	}
-	if local := b.initial.LoopbackUsers; slices.Contains(local, d.User) || local == nil && d.User == "guest" {
+	switch auth.ReachOf(d.User, b.initial.LoopbackUsers) {
+	case reach.Local:
 		from = "this machine only"
+	case reach.Private:
+		from = "private networks only"
 	}
 	b.log.Info("first start: created the default login",
 		slog.String("vhost", d.Vhost), slog.String("login", d.User), slog.String("password", password), slog.String("from", from))

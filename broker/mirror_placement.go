@@ -308,6 +308,12 @@ func (v *vhost) placeQueues() {
 	v.applying <- struct{}{}
 	defer func() { <-v.applying }()
 	for v.placementsDue.Swap(false) {
+		err := v.mirrorByDefault()
+		if err != nil {
+			v.b.log.Warn("some queues do not have the default number of replicas yet", slog.String("vhost", v.name), slog.Any("error", err))
+			v.placementsDue.Store(true)
+			return
+		}
 		ps := v.policies.Load()
 		commands := v.b.state.View().Aims(v.name, peer.CommandsPerProposal, func(q *meta.Queue) (ordinary, operator *policy.Policy) {
 			if q.DelaysFor != "" {

@@ -66,6 +66,7 @@ type Options struct {
 	DefaultQueueType string // for durable queues, unless the virtual host has a default; classic
 	SpreadLeaders    bool   // a new queue without a locator is led by the node that leads the fewest; by this node
 	QuorumReplicas   int    // of a new quorum queue whose arguments give no number; 3
+	ClassicReplicas  int    // of a durable classic queue to which no ha-mode applies; 1
 	// DefaultPrefetch and DefaultGlobalPrefetch are the limits for each consumer and for the whole channel, until a client of
 	// AMQP 0-9-1 or STOMP sets its own; none.
 	DefaultPrefetch, DefaultGlobalPrefetch uint16
@@ -141,6 +142,9 @@ func (d *Default) defaults() {
 // concurrent declares can exceed them slightly.
 type Caps struct {
 	Connections         int // client connections on this node
+	MQTTConnections     int // those of one protocol
+	STOMPConnections    int
+	StreamConnections   int
 	Channels            int // client channels on this node
 	ConsumersPerChannel int
 	Vhosts              int // in the cluster
@@ -179,6 +183,20 @@ func (b *Broker) connectionCap() *amqp.Error {
 		return nil
 	}
 	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit (%d) is reached", limit).Because(amqp.CauseLimit)
+}
+
+// byProtocol returns the limits on the connections of single protocols, by protocol.Protocol.Name.
+func (c *Caps) byProtocol() map[string]int {
+	return map[string]int{"mqtt": c.MQTTConnections, "stomp": c.STOMPConnections, "stream": c.StreamConnections}
+}
+
+// protocolCap returns the error for one connection too many of a protocol, or nil. REQUIRES registry.mu.
+func (b *Broker) protocolCap(name string) *amqp.Error {
+	limit := b.options.Load().Caps.byProtocol()[name]
+	if !reached(b.registry.connsBy[name], limit) {
+		return nil
+	}
+	return amqp.NotAllowed(amqp.MethodConnectionOpen, "connection refused: node connection limit for %s (%d) is reached", name, limit).Because(amqp.CauseLimit)
 }
 
 // consumerCap returns the error for one consumer too many on the channel, or nil. For a relayed

@@ -180,5 +180,5 @@ func (b *Broker) withPolicies(c meta.Command) meta.Command {
 	o := b.options.Load()
 	spread := o.SpreadLeaders && !b.node.Single()
 	replicas := o.QuorumReplicas * oneIf(b.node.Enabled(peer.FeatureDefaultReplicas))
-	return match.Attach(meta.WithDefaultReplicas(c, replicas), b.state.View(), b.Generation(), spread, b.compiledPolicies)
+	return match.Attach(meta.WithDefaultReplicas(c, replicas, b.classicReplicas()), b.state.View(), b.Generation(), spread, b.compiledPolicies)
 }

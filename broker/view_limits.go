@@ -69,6 +69,13 @@ func (l *limitList) addNode() {
 	caps, gauges := l.b.options.Load().Caps, l.b.ClientGauges()
 	l.addCap(nodeLimit(l.b, meta.MaxConnections), "connections", gauges[gaugeConnections], caps.Connections)
 	l.addCap(nodeLimit(l.b, meta.MaxChannels), "channels", l.b.channels.Total(), caps.Channels)
+	l.b.registry.mu.Lock()
+	open := maps.Clone(l.b.registry.connsBy)
+	l.b.registry.mu.Unlock()
+	most := caps.byProtocol()
+	for _, name := range slices.Sorted(maps.Keys(most)) {
+		l.addCap(nodeLimit(l.b, name+"-"+meta.MaxConnections), "connections", open[name], most[name])
+	}
 }
 
 // addResources adds what the operating system limits, and the room before each alarm.

@@ -98,7 +98,7 @@ func (c *call) queueFindings() func(*queueRow) value {
 	reported := func(k findings.Key) *findings.Finding { return last.byKey[k] }
 	var snapshot findings.Queue
 	return func(q *queueRow) value {
-		snapshot = q.snapshot(circumstances())
+		snapshot = q.snapshot(circumstances(), c.view())
 		var shown []value
 		for _, f := range snapshot.Findings() {
 			f.Since, f.MutedUntil = snapshot.Since(&f, reported), mutes()[f.ID()]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/broker"
+	"amqpd/cluster/meta"
 	"amqpd/internal/steady"
 	"amqpd/mgmt/internal/findings"
 	"amqpd/mgmt/internal/history"
@@ -95,7 +96,7 @@ func (fs *findingSources) snapshot(s *Server) *findings.Snapshot {
 			for def := range view.Queues(v.Name) {
 				state = shared.stateOf(def)
 				row := queueRow{def: def, shared: shared, state: &state}
-				q = row.snapshot(circumstances)
+				q = row.snapshot(circumstances, view)
 				if !yield(&q) {
 					return
 				}
@@ -116,10 +117,11 @@ func (s *Server) circumstances() *findings.Circumstances {
 }
 
 // snapshot describes the queue to the rules.
-func (q *queueRow) snapshot(c *findings.Circumstances) findings.Queue {
+func (q *queueRow) snapshot(c *findings.Circumstances, view *meta.View) findings.Queue {
 	v := q.now()
 	snapshot := findings.Queue{
 		QueueView: &v.QueueView, Circumstances: c, Condition: q.stateOr("running"), Replicas: q.replicas(), MissingDLX: q.lacksDeadLetterExchange(),
+		MirroredByDefault: view.MirroredByDefault(q.def),
 	}
 	if v.Messages() > 0 {
 		snapshot.Stale = q.shared.all.IsStale(q.def)

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"amqpd/broker/auth"
+	"amqpd/internal/reach"
 	"amqpd/internal/steady"
 )
 
@@ -39,6 +40,7 @@ func (c *call) present(given credentials) (auth.User, error) {
 	if c.operator() != nil { // rabbitmqctl authenticate_user
 		return c.s.broker.LoginAsClient(r)
 	}
+	r.Behind = reach.OfHeaders(c.r)
 	if c.has("vhost") && c.session == nil { // a session's login is for all virtual hosts
 		r.Vhost = c.path("vhost")
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/broker"
 	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 )
@@ -58,7 +59,7 @@ func TestSessions_Ends(t *testing.T) {
 
 // A browser request for another site's page changes nothing, even with a remembered password.
 func TestOrigins(t *testing.T) {
-	n := newNode(t)
+	n := newNodeWith(t, func(o *broker.Options) { o.LoopbackUsers = []string{} }) // or guest would be refused for not being local
 	site := func(what string) edit { return header("Sec-Fetch-Site", what) }
 	origin := func(what string) edit { return header("Origin", what) }
 	script := header("X-Requested-With", "x")

@@ -3,6 +3,7 @@ package mgmt
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/test/node/memcluster"
@@ -49,5 +50,37 @@ func TestConsumers_GetTheDefaultPrefetch(t *testing.T) {
 			w.Pass(testTimeout)
 			n.want(200, fmt.Sprintf(`{"messages_unacknowledged":%d}`, c.want), "GET", "/api/queues/%2F/"+name+"?columns=messages_unacknowledged", "")
 		}
+	})
+}
+
+// The default holds under a policy for something else, and also for a queue that was declared on a node without the setting.
+func TestQueues_AreMirroredByDefault(t *testing.T) {
+	settings := func(i int, o *broker.Options) { o.ClassicReplicas = []int{3, 3, 3, 1}[i] }
+	memcluster.RunWith(t, 4, settings, func(w *memcluster.Cluster) {
+		n := apiOf(w, 0)
+		check := func(when string, want map[string]int) {
+			t.Helper()
+			for name, replicas := range want {
+				q, _ := n.broker.Definitions().Queue("/", name)
+				if p, _ := n.broker.Definitions().Placement(q.ID); p.Target.Len() != replicas {
+					t.Errorf("%s, %s has %d replicas, want %d", when, name, p.Target.Len(), replicas)
+				}
+			}
+		}
+		n.want(201, "", "PUT", "/api/queues/%2F/declared", `{"durable":true}`)
+		n.want(200, `{"arguments":{}}`, "GET", "/api/queues/%2F/declared?columns=arguments", "")
+		n.want(201, "", "PUT", "/api/queues/%2F/transient", `{"durable":false}`)
+		n.want(204, "", "POST", "/api/definitions/%2F", `{"queues":[{"name":"imported","durable":true}]}`)
+		check("at first", map[string]int{"declared": 3, "imported": 3, "transient": 1})
+
+		apiOf(w, 3).want(201, "", "PUT", "/api/queues/%2F/elsewhere", `{"durable":true}`)
+		w.Pass(5 * time.Second)
+		check("later", map[string]int{"elsewhere": 3})
+
+		n.want(201, "", "PUT", "/api/policies/%2F/ttl", `{"pattern":"","definition":{"message-ttl":60000}}`)
+		n.want(201, "", "PUT", "/api/policies/%2F/one", `{"pattern":"^imported$","priority":1,"definition":{"ha-mode":"exactly","ha-params":1}}`)
+		check("with policies", map[string]int{"declared": 3, "imported": 1, "transient": 1})
+		n.want(204, "", "DELETE", "/api/policies/%2F/one", "")
+		check("without the ha-mode", map[string]int{"imported": 3})
 	})
 }

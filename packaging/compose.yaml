@@ -15,6 +15,7 @@ x-node: &node
   environment:
     AMQPD_CLUSTER_LISTEN: ":25672"
     AMQPD_CLUSTER_JOIN: node1:25672,node2:25672,node3:25672
+    AMQPD_CLASSIC_QUEUE_REPLICAS: 3
     AMQPD_CLUSTER_SECRET: ${AMQPD_CLUSTER_SECRET:?set it to a random string}
   healthcheck:
     test: [CMD, rabbitmq-diagnostics, -q, check_running]

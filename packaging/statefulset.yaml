@@ -75,6 +75,7 @@ spec:
             - {name: AMQPD_CLUSTER_JOIN, value: "amqpd-nodes:25672"}
             - {name: AMQPD_CLUSTER_EXPECT, value: "3"}
             - {name: AMQPD_CLUSTER_PARTITION_HANDLING, value: pause_minority}
+            - {name: AMQPD_CLASSIC_QUEUE_REPLICAS, value: "3"}
             - name: AMQPD_CLUSTER_SECRET
               valueFrom:
                 secretKeyRef: {name: amqpd, key: cluster-secret}

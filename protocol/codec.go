@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/reach"
 )
 
 // Protocol is a wire protocol that the broker can serve.
@@ -167,4 +168,13 @@ type Readmitter interface {
 	// Readmit makes the codec call [Conn.Admit] again before its next publish. The broker calls it during a publish
 	// or Admit.
 	Readmit()
+}
+
+// Behind returns the distance of the web page or the proxy's client for which a connection was made. Only a codec whose
+// connections begin with an HTTP request can tell.
+func Behind(c Codec) reach.Distance {
+	if web, is := c.(interface{ Behind() reach.Distance }); is {
+		return web.Behind()
+	}
+	return reach.Local
 }

@@ -67,8 +67,6 @@ var keyRules = slices.Concat(backendRules, []keyRule{
 	{noEffect, "retained messages are always stored on disk, on every node", "mqtt.retained_message_store mqtt.retained_message_store_dets_sync_interval"},
 	{noEffect, "amqpd tunes STOMP and MQTT connections automatically", "mqtt.mailbox_soft_limit " + below("stomp mqtt", socketOptions) + " " +
 		below("web_amqp web_stomp web_mqtt", "num_acceptors.$kind tcp.backlog use_file_handle_cache")},
-	{refused, "amqpd has no limit for this listener alone; connection_max limits all clients",
-		below("mqtt stomp stream web_mqtt.tcp web_amqp.tcp web_stomp.tcp management.tcp management.listener prometheus.tcp", "max_connections")},
 	{refused, "put the address into the listener's ip", below("management.tcp management.listener prometheus.tcp", "ifaddr bind_to_device netns")},
 
 	{noEffect, "this configures Erlang, which amqpd does not use", `erlang.* hipe_compile background_gc_enabled background_gc_target_interval

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"time"
 
 	"amqpd/internal/admission"
 	"amqpd/internal/config"
@@ -29,6 +28,7 @@ type listenerKind struct {
 	tls       func(*certificates) *tls.Config // nil for plain TCP
 	protocol  string                          // the protocol name in the management API
 	proxied   bool                            // connections begin with a PROXY header
+	most      int                             // open connections for each address; 0 means no limit
 }
 
 // listenerKinds returns every kind of listener, as configured in c.
@@ -39,14 +39,14 @@ func (p *process) listenerKinds(c *config.Config) []listenerKind {
 	}
 	serveAMQP := func(l net.Listener) error { return p.node.ServeProtocol(l, c.AMQP()) }
 	return append([]listenerKind{
-		{"amqp", "amqp-listen", true, c.AMQPListen, serveAMQP, nil, "amqp", c.ProxyProtocol},
-		{"amqps", "amqps-listen", true, c.AMQPSListen, serveAMQP, (*certificates).listenerConfig, "amqp/ssl", c.ProxyProtocol},
-		{"stream", "stream-listen", len(c.StreamAddresses()) > 0, c.StreamAddresses(), p.serveStreams, nil, "stream", c.ProxyProtocol},
-		{"stream-tls", "stream-tls-listen", true, c.Stream.TLSListen, p.serveStreams, (*certificates).listenerConfig, "stream/ssl", c.ProxyProtocol},
-		{web, "http-listen", c.Management, c.HTTPListen, p.api.Serve, either(c.HTTPTLS, (*certificates).webConfig), web, false},
-		{"https", "https-listen", c.Management, c.HTTPSListen, p.api.Serve, (*certificates).webConfig, "https", false},
-		{"metrics", "metrics-listen", c.Prometheus, c.MetricsListen, p.metrics.Serve, nil, "http/prometheus", false},
-		{"metrics-tls", "metrics-tls-listen", c.Prometheus, c.MetricsTLSListen, p.metrics.Serve, (*certificates).metricsConfig, "https/prometheus", false},
+		{"amqp", "amqp-listen", true, c.AMQPListen, serveAMQP, nil, "amqp", c.ProxyProtocol, 0},
+		{"amqps", "amqps-listen", true, c.AMQPSListen, serveAMQP, (*certificates).listenerConfig, "amqp/ssl", c.ProxyProtocol, 0},
+		{"stream", "stream-listen", len(c.StreamAddresses()) > 0, c.StreamAddresses(), p.serveStreams, nil, "stream", c.ProxyProtocol, 0},
+		{"stream-tls", "stream-tls-listen", true, c.Stream.TLSListen, p.serveStreams, (*certificates).listenerConfig, "stream/ssl", c.ProxyProtocol, 0},
+		{web, "http-listen", c.Management, c.HTTPListen, p.api.Serve, either(c.HTTPTLS, (*certificates).webConfig), web, false, c.HTTPLimits.HTTP},
+		{"https", "https-listen", c.Management, c.HTTPSListen, p.api.Serve, (*certificates).webConfig, "https", false, c.HTTPLimits.HTTPS},
+		{"metrics", "metrics-listen", c.Prometheus, c.MetricsListen, p.metrics.Serve, nil, "http/prometheus", false, c.HTTPLimits.Metrics},
+		{"metrics-tls", "metrics-tls-listen", c.Prometheus, c.MetricsTLSListen, p.metrics.Serve, (*certificates).metricsConfig, "https/prometheus", false, c.HTTPLimits.MetricsTLS},
 	}, p.pluginKinds(c)...)
 }
 
@@ -129,7 +129,7 @@ func (p *process) relisten(c *config.Config) (ready string, err error) {
 		var bound []string
 		for i, address := range kind.addresses {
 			if i == len(open[kind.key]) {
-				l, err := p.openListener(kind, address, c.HandshakeTimeout)
+				l, err := p.openListener(kind, address, c)
 				if err != nil {
 					return "", err
 				}
@@ -146,14 +146,17 @@ func (p *process) relisten(c *config.Config) (ready string, err error) {
 }
 
 // openListener listens on one address and serves its clients until the listener is closed.
-func (p *process) openListener(kind listenerKind, address string, headerTimeout time.Duration) (net.Listener, error) {
+func (p *process) openListener(kind listenerKind, address string, c *config.Config) (net.Listener, error) {
 	l, err := listenOn(kind.key, address)
 	if err != nil {
 		return nil, err
 	}
 	p.node.Announce(kind.protocol, l.Addr()) // must be listed by the time the ready line is printed
+	if tcp, is := l.(*net.TCPListener); is && kind.most > 0 {
+		l = p.limitListener(tcp, strings.TrimSuffix(kind.key, "listen")+"max-connections", c.NodeName, kind.most)
+	}
 	if kind.proxied {
-		l = proxy.NewListener(l, headerTimeout, p.proxyRefusals(kind))
+		l = proxy.NewListener(l, c.HandshakeTimeout, p.proxyRefusals(kind))
 	}
 	if kind.tls != nil {
 		l = secured{l, socket.NewHandshakes(kind.tls(p.certs), &p.listeners.handshakes), kind.protocol}

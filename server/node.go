@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"time"
 
 	"amqpd/audit"
 	"amqpd/broker"
+	"amqpd/broker/auth"
 	"amqpd/cluster"
 	"amqpd/cluster/meta"
 	"amqpd/federation"
@@ -20,6 +20,7 @@ import (
 	"amqpd/internal/config/rabbitconf"
 	"amqpd/internal/exitcode"
 	"amqpd/internal/historyfile"
+	"amqpd/internal/reach"
 	"amqpd/mgmt"
 	"amqpd/mgmt/metrics"
 	"amqpd/shovel"
@@ -80,7 +81,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		TLS: logins.LinkTLS, TLS10: logins.LinkTLS10, AMQP10: c.AMQP10(),
 	})
 	federation.RunWithTLS(b, p.log, logins.LinkTLS)
-	if _, guest := b.Definitions().User("guest"); guest && !slices.Contains(c.LoopbackUsers, "guest") {
+	if _, guest := b.Definitions().User("guest"); guest && auth.ReachOf("guest", c.LoopbackUsers) > reach.Local {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.Source("loopback-users"))
 	}
 	if b.Definitions().Counts().Users == 0 {

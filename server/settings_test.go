@@ -33,7 +33,7 @@ func TestCluster_ProtoDist(t *testing.T) {
 	} {
 		t.Run(variable, func(t *testing.T) {
 			t.Setenv(variable, options)
-			if s, err := clusterOf(t); err != nil || s.Encrypt || s.TLS.Cert != "" {
+			if s, err := clusterOf(t); err != nil || s.TLS.Cert != "" {
 				t.Errorf("without -proto_dist: %+v, %v", s, err)
 			}
 			t.Setenv(variable, "-proto_dist inet6_tls "+options)

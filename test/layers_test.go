@@ -146,6 +146,8 @@ var layers = []layer{
 	{"internal/rollback", -1, nil},
 	{"internal/outage", -1, nil},
 	{"internal/limit", -1, nil},
+	{"internal/reach", -1, nil},
+	{"internal/passwords", -1, nil},
 	{"internal/race", -1, nil},
 	{"internal/testseed", -1, nil},
 }
@@ -337,7 +339,7 @@ func TestLayers_ProtocolsDoNotImportTheEngine(t *testing.T) {
 		checked++
 		allowed := []string{"amqp", "protocol"}
 		if s.dir != "test/internal/exampleprotocol" {
-			allowed = append(allowed, "message", "internal/refusal", "protocol/internal/gather", s.dir)
+			allowed = append(allowed, "message", "internal/reach", "internal/refusal", "protocol/internal/gather", s.dir)
 		}
 		if s.test {
 			allowed = append(allowed, "internal/testseed")

@@ -45,6 +45,9 @@ var sinceRelease = map[string]decision{
 	"held":            {harmless: "the service stores nothing, and the release hides and ignores the records of restores"},
 	"FeatureAfter090": {harmless: "it is only announced"},
 
+	"FeatureClassicReplicas": {heldBy: "FeatureClassicReplicas"},
+	"MirrorQueues":           {heldBy: "FeatureClassicReplicas"},
+
 	"internal_imported_lineage": {harmless: "the release keeps, and never exports, a global parameter with that prefix"},
 
 	"the upgrade from 0.9.0 is final": {harmless: "no node sets the format while the upgrade is held"},

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"amqpd/internal/reach"
 )
 
 // Step is one entry of a Chain: Authn checks the credentials, and Authz then decides the user's rights.
@@ -53,8 +55,9 @@ func (c Chain) ClearCache() {
 // Request is a login for a Chain.
 type Request struct {
 	Claim
-	Peer   net.IP // nil counts as loopback
-	Bearer bool   // Password is a token, and is shown only to backends that take tokens
+	Peer   net.IP         // nil counts as loopback
+	Behind reach.Distance // of the web page or the proxy's client for which Peer has connected
+	Bearer bool           // Password is a token, and is shown only to backends that take tokens
 	// StepTimeout limits each step but the last, so that a backend that hangs leaves time for the next.
 	// 0 means no limit.
 	StepTimeout time.Duration
@@ -86,11 +89,13 @@ func (a *Authenticator) LoginThrough(ctx context.Context, chain Chain, r Request
 		user, err := a.try(stepCtx, step, r)
 		cancel()
 		switch {
-		case err == nil && !local(r.Peer) && slices.Contains(*a.loopback.Load(), user.Name):
-			return User{}, &LoginError{user.Name, ErrLoopbackOnly}
 		case err == nil:
+			err = a.checkDistance(user.Name, r)
+			if err != nil {
+				return User{}, &LoginError{user.Name, err}
+			}
 			if user.Outside != nil && user.Name == r.User { // a user of both kinds has not guessed the internal password
-				a.throttle.succeeded(r.Peer, r.User)
+				a.throttle.succeeded(r.source(), r.User)
 			}
 			return user, nil
 		case errors.Is(err, ErrBusy): // a later step might let the user in with other rights

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/admission"
+	"amqpd/internal/reach"
 )
 
 // Reasons for refusing a login. The client gets RefusalText for all of them, and the reason is only
@@ -16,7 +17,7 @@ import (
 var (
 	// ErrRefused means that the user does not exist or the password is wrong.
 	ErrRefused = errors.New("invalid credentials")
-	// ErrLoopbackOnly means that the user may log in only from this machine.
+	// ErrLoopbackOnly means that the user may not log in from as far away as the client is. Errors that wrap it say more.
 	ErrLoopbackOnly = errors.New("user can only connect via localhost")
 	// ErrNameless means that the client's certificate lacks the name that is configured for logins.
 	ErrNameless = errors.New("the certificate has no name of the type that ssl-cert-login-from selects")
@@ -57,14 +58,24 @@ type Attempt struct {
 	Peer net.IP
 }
 
-// local reports whether the peer is on this machine. Only its source address matters, not the host
-// name that it dialled.
-func local(peer net.IP) bool { return peer == nil || peer.IsLoopback() }
+// PrivateSuffix follows a name in Options.LoopbackUsers if that user may also log in from private networks.
+const PrivateSuffix = ":private"
+
+// ReachOf returns from how far away a user may log in, given Options.LoopbackUsers.
+func ReachOf(user string, loopbackUsers []string) reach.Distance {
+	switch {
+	case slices.Contains(loopbackUsers, user), loopbackUsers == nil && user == "guest":
+		return reach.Local
+	case slices.Contains(loopbackUsers, user+PrivateSuffix):
+		return reach.Private
+	}
+	return reach.Public
+}
 
 // Options configures an Authenticator.
 type Options struct {
 	// LoopbackUsers lists the users that may log in only from loopback. Nil means just "guest"; an
-	// empty list restricts no user.
+	// empty list restricts no user. See also PrivateSuffix.
 	LoopbackUsers []string
 	// MaxWaiting limits the logins that wait for a hash. Further ones fail with ErrBusy. 0 means no limit.
 	MaxWaiting int
@@ -99,9 +110,6 @@ func NewAuthenticator(directory Directory, options Options) *Authenticator {
 
 // SetLoopbackUsers changes Options.LoopbackUsers.
 func (a *Authenticator) SetLoopbackUsers(names []string) {
-	if names == nil {
-		names = []string{"guest"}
-	}
 	names = slices.Clone(names)
 	a.loopback.Store(&names)
 }
@@ -128,10 +136,25 @@ func (a *Authenticator) decide(r Request) (User, error) {
 	if err != nil {
 		return User{}, &LoginError{r.User, err}
 	}
-	if !local(r.Peer) && slices.Contains(*a.loopback.Load(), user.Name) {
-		return User{}, &LoginError{r.User, ErrLoopbackOnly}
+	err = a.checkDistance(user.Name, r)
+	if err != nil {
+		return User{}, &LoginError{r.User, err}
 	}
 	return user, nil
+}
+
+// checkDistance returns an error that wraps ErrLoopbackOnly if the client is too far away for the user.
+func (a *Authenticator) checkDistance(user string, r Request) error {
+	allowed, peer := ReachOf(user, *a.loopback.Load()), reach.OfIP(r.Peer)
+	switch {
+	case peer > allowed && allowed == reach.Private:
+		return fmt.Errorf("%w or from a private network", ErrLoopbackOnly)
+	case peer > allowed:
+		return ErrLoopbackOnly
+	case r.Behind > allowed:
+		return fmt.Errorf("%w, and this request was sent for a page of another site or by a proxy", ErrLoopbackOnly)
+	}
+	return nil
 }
 
 // prove returns the internal user of a login. It checks the password unless the login is proven, waiting for its turn if
@@ -145,10 +168,10 @@ func (a *Authenticator) prove(r Request) (User, error) {
 		return user, nil
 	}
 	user, err := a.check(r, false)
-	if err != ErrThrottled || a.throttle.blocked(r.Peer, r.User) {
+	if err != ErrThrottled || a.throttle.blocked(r.source(), r.User) {
 		return user, err
 	}
-	leave, ok := a.throttle.waitTurn(r.Peer)
+	leave, ok := a.throttle.waitTurn(r.source())
 	if !ok {
 		return User{}, ErrThrottled
 	}
@@ -173,16 +196,16 @@ func (a *Authenticator) check(r Request, turn bool) (User, error) {
 	if known, err := a.known(user, r.Password); known {
 		return user, err
 	}
-	if a.throttle.blocked(r.Peer, user.Name) || !turn && a.throttle.guessing(r.Peer) {
+	if a.throttle.blocked(r.source(), user.Name) || !turn && a.throttle.guessing(r.source()) {
 		return User{}, ErrThrottled
 	}
 	if !a.verify(user, found, r.Password) {
 		a.wrong.add(user, r.Password)
-		a.throttle.failed(r.Peer, user.Name)
+		a.throttle.failed(r.source(), user.Name)
 		return User{}, ErrRefused
 	}
 	a.right.add(user, r.Password)
-	a.throttle.succeeded(r.Peer, user.Name)
+	a.throttle.succeeded(r.source(), user.Name)
 	return user, nil
 }
 

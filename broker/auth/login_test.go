@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"amqpd/internal/admission"
+	"amqpd/internal/reach"
 )
 
 // directory is an in-memory Directory.
@@ -208,5 +209,51 @@ func BenchmarkLoginRemembered(b *testing.B) {
 		if _, err := a.LoginPassword("u", "p", far); err != nil {
 			b.Fatal(err)
 		}
+	}
+}
+
+func TestLogin_GoesByTheFarthestOfPeerAndHeaders(t *testing.T) {
+	d := &directory{}
+	d.put(t, "guest", "guest", fast)
+	loopback, private := net.ParseIP("127.0.0.1"), net.ParseIP("172.17.0.1")
+	for _, c := range []struct {
+		listed  string
+		peer    net.IP
+		behind  reach.Distance
+		refused bool
+	}{
+		{"guest", loopback, reach.Local, false},
+		{"guest", loopback, reach.Private, true},
+		{"guest", private, reach.Local, true},
+		{"guest:private", private, reach.Private, false},
+		{"guest:private", private, reach.Public, true},
+		{"guest:private", net.ParseIP("203.0.113.9"), reach.Local, true},
+		{"other", loopback, reach.Public, false},
+	} {
+		a := NewAuthenticator(d, Options{LoopbackUsers: []string{c.listed}})
+		r := Request{Peer: c.peer, Behind: c.behind}
+		r.User, r.Password = "guest", "guest"
+		_, err := a.decide(r)
+		if errors.Is(err, ErrLoopbackOnly) != c.refused || (err == nil) == c.refused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestThrottle_CountsTheClientsOfALocalProxy(t *testing.T) {
+	d := &directory{}
+	d.put(t, "guest", "guest", fast)
+	a := NewAuthenticator(d, Options{})
+	r := Request{Peer: net.ParseIP("127.0.0.1"), Behind: reach.Private}
+	for i := range freeFailures {
+		r.User, r.Password = "guest", fmt.Sprint("guess ", i)
+		_, _ = a.decide(r)
+	}
+	if !a.throttle.blocked(r.source(), "guest") {
+		t.Error("the proxy's clients may go on guessing")
+	}
+	r.Behind, r.Password = reach.Local, "guest"
+	if _, err := a.decide(r); err != nil {
+		t.Errorf("a local client: %v", err)
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"amqpd/internal/reach"
 )
 
 // Throttling of wrong passwords. Only distinct passwords count, because a client that repeats the same
@@ -19,7 +21,7 @@ import (
 // limited, its logins are checked one at a time in order of arrival. Correct passwords do not use up
 // guesses, but they do wait for their turn, for at most turnTimeout. A cached login never waits.
 //
-// Loopback is not throttled, because all clients behind a local proxy come from there.
+// Local clients are not throttled. Web pages and the clients of a proxy that connect through loopback are not local.
 const (
 	freeFailures  = 10
 	firstBlock    = time.Second
@@ -61,11 +63,20 @@ func newThrottle() *throttle {
 	return &throttle{seed: maphash.MakeSeed(), pairs: map[pair]failures{}, sources: map[netip.Addr]*source{}}
 }
 
+// source returns the address whose guesses a login counts among. All clients that only pass through loopback share one.
+// The addresses in their headers cannot be used, because a client could name a new one for each guess.
+func (r Request) source() net.IP {
+	if r.Behind > reach.Local && reach.OfIP(r.Peer) == reach.Local {
+		return net.IPv4zero
+	}
+	return r.Peer
+}
+
 // sourceOf returns the address under which a peer is tracked. For IPv6 it is the /64 prefix, because
 // an attacker usually controls a whole one.
 func sourceOf(peer net.IP) (key netip.Addr, counted bool) {
 	address, ok := netip.AddrFromSlice(peer)
-	if !ok || local(peer) {
+	if !ok || peer.IsLoopback() {
 		return netip.Addr{}, false
 	}
 	address = address.Unmap()

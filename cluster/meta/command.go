@@ -85,6 +85,7 @@ var commands = [...]Command{
 	58: LeaveNode{},
 	59: EndQueues{},
 	60: LeaveKeepingMin{},
+	61: MirrorQueues{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -202,6 +202,10 @@ func (c AimQueues) describe() Description {
 	return Description{"queue.aim", c.Vhost, "", fmt.Sprintf("policies=%d", len(c.Aims))}
 }
 
+func (c MirrorQueues) describe() Description {
+	return Description{"queue.mirror", "", "", fmt.Sprintf("queues=%d replicas=%d", len(c.Queues), c.Copies)}
+}
+
 func (SpreadQueues) describe() Description { return Description{"queue.spread", "", "", ""} }
 
 func (c SyncQueue) describe() Description {

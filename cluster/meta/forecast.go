@@ -27,7 +27,7 @@ func (f Forecast) Replicas(q *Queue, ordinary, operator *policy.Policy) int {
 		return 1
 	}
 	p, s := *old, q.settings(ordinary, operator)
-	p.Wish = wishOf(&s)
+	p.Wish = p.wishFor(&s)
 	if p.Wish != old.Wish {
 		f.t.aim(&p, f.t.wanted(q, &p))
 	}

@@ -25,7 +25,9 @@ type Placement struct {
 	// while it gains replicas, because Min rises with InSync up to MinWanted.
 	Min, MinWanted uint8
 
-	Copies uint8 // a quorum queue's or stream's number of replicas as set by PlaceQueue or at its creation, or 0
+	// Copies is a quorum queue's or stream's number of replicas as set by PlaceQueue or at its creation, or 0. For a classic
+	// queue it is the number that counts without a ha-mode; see MirrorQueues.
+	Copies uint8
 
 	// CatchUp and StayBehind are out-of-sync nodes of Target for which SyncQueue has overridden the
 	// policy.

@@ -67,7 +67,7 @@ func (c AimQueues) apply(t *txn) error {
 			if p, ok := t.next.Placement(id); ok && q.Vhost == c.Vhost && !p.follows(q, ordinary, operator) {
 				t.change(p, func(p *Placement) bool {
 					s := q.settings(ordinary, operator)
-					p.Wish = wishOf(&s)
+					p.Wish = p.wishFor(&s)
 					if p.overridden() && p.Ordered != queuePolicies(ordinary, operator) {
 						p.CatchUp, p.StayBehind, p.Ordered = 0, 0, 0
 					}

@@ -258,6 +258,9 @@ var placers = map[int]func(t *rapid.T) Command{
 	42: func(t *rapid.T) Command {
 		return SyncQueue{"/", anyQueue.Draw(t, "queue"), 0, rapid.Bool().Draw(t, "cancel"), Found{}}
 	},
+	61: func(t *rapid.T) Command {
+		return MirrorQueues{rapid.Uint8Range(0, 4).Draw(t, "copies"), rapid.SliceOfN(rapid.Uint64Range(1, 20), 1, 8).Draw(t, "queues")}
+	},
 	43: func(*rapid.T) Command { return AimQueues{Vhost: "/"} }, // TestRandomCommands fills in the pending aims
 }
 
@@ -279,7 +282,7 @@ var (
 		14, 11, 9, 14, 14, 15, 12, 10, 11, 9, 14, 14, 15, 12, 14, 14, 11, 9, 14, 14, 14, 14,
 		16, 5, 7, 18, 22, 24, 20, 3, 1, 13, 6, 8, 17, 19, 21, 23, 25, 39, 39, 40, 4, 2, 48,
 	}
-	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51, 52, 52, 53, 54, 55, 56, 56, 57, 58, 59, 60)
+	allRows = append(slices.Clone(batchable), 26, 37, 38, 28, 28, 28, 28, 28, 29, 29, 30, 31, 32, 33, 34, 35, 36, 41, 42, 43, 43, 44, 45, 45, 46, 46, 47, 49, 50, 51, 52, 52, 53, 54, 55, 56, 56, 57, 58, 59, 60, 61)
 )
 
 // populated builds the initial state for the random commands.

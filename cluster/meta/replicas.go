@@ -38,13 +38,14 @@ const ReplicatedArgument = "x-amqpd-replicated"
 // goes into its placement, so that the queue has exactly the arguments that its client has declared.
 const replicasArgument = "x-amqpd-default-replicas"
 
-// WithDefaultReplicas returns c with a number of replicas for each quorum queue that c declares, unless the queue's own
-// arguments give one. Nodes of 0.8.0 would place such a queue differently, so replicas must be 0 until all are upgraded.
-func WithDefaultReplicas(c Command, replicas int) Command {
+// WithDefaultReplicas returns c with a number of replicas for each quorum queue and each durable classic queue that c
+// declares. A queue's own arguments and policies come first. Nodes that do not know a default would place such a queue
+// differently, so its number must be 0 until all are upgraded.
+func WithDefaultReplicas(c Command, quorum, classic int) Command {
 	each := func(commands []Command) []Command {
 		commands = slices.Clone(commands)
 		for i := range commands {
-			commands[i] = WithDefaultReplicas(commands[i], replicas)
+			commands[i] = WithDefaultReplicas(commands[i], quorum, classic)
 		}
 		return commands
 	}
@@ -55,7 +56,14 @@ func WithDefaultReplicas(c Command, replicas int) Command {
 		return Merge{each(c.Commands)}
 	case PutQueue:
 		c.Queue.takeDefaultReplicas() // a client's argument of that name means nothing
-		if replicas > 0 && replicas != groupSize && c.Queue.Kind == policy.Quorum.String() {
+		replicas := 0
+		switch {
+		case c.Queue.Kind == policy.Quorum.String() && quorum != groupSize:
+			replicas = quorum
+		case c.Queue.takesClassicDefault() && classic > 1:
+			replicas = classic
+		}
+		if replicas > 0 {
 			c.Queue.Arguments = c.Queue.Arguments.With(replicasArgument, amqp.Long(int64(min(replicas, MaxNodes))))
 		}
 		return c
@@ -180,7 +188,7 @@ func (t *txn) placeAll(n *Node) {
 // place gives a new queue its first placement.
 func (t *txn) place(v *vhostState, q *Queue, found Found) { t.placeWith(v, q, found, 0) }
 
-// placeWith is place with a default number of replicas for a quorum queue. 0 means groupSize.
+// placeWith is place with a default number of replicas. 0 means groupSize for a quorum queue, and 1 for a classic one.
 func (t *txn) placeWith(v *vhostState, q *Queue, found Found, replicas uint8) {
 	if t.next.cluster == nil {
 		return
@@ -190,9 +198,10 @@ func (t *txn) placeWith(v *vhostState, q *Queue, found Found, replicas uint8) {
 	if s.Kind == policy.Stream { // a later policy's initial-cluster-size does not resize it
 		p.Copies = p.Wish.Copies
 	}
-	if s.Kind == policy.Quorum && s.InitialGroupSize == 0 {
+	if (s.Kind == policy.Quorum && s.InitialGroupSize == 0) || q.takesClassicDefault() {
 		p.Copies = replicas
 	}
+	p.Wish = p.wishFor(&s)
 	want := t.wanted(q, p)
 	p.Leader = t.locate(q, want, cmp.Or(s.LeaderLocator, s.MasterLocator))
 	p.InSync = Nodes(p.Leader)

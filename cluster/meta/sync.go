@@ -63,5 +63,5 @@ func queuePolicies(ordinary, operator *Policy) (sum uint64) {
 // follows reports whether the placement reflects the given policies.
 func (p *Placement) follows(q *Queue, ordinary, operator *Policy) bool {
 	s := q.settings(ordinary, operator)
-	return p.Wish == wishOf(&s) && (!p.overridden() || p.Ordered == queuePolicies(ordinary, operator))
+	return p.Wish == p.wishFor(&s) && (!p.overridden() || p.Ordered == queuePolicies(ordinary, operator))
 }

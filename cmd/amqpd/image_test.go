@@ -93,3 +93,14 @@ func TestImage_Serve(t *testing.T) {
 		}
 	}
 }
+
+func TestMetrics_AreOnLoopbackExceptInTheImageAndWithAPluginList(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const open = `metrics-listen +:15692`
+	expectOutput(t, `metrics-listen +127\.0\.0\.1:15692`, "config", "--data-dir", "d")
+	t.Setenv("RABBITMQ_ENABLED_PLUGINS", "rabbitmq_prometheus")
+	expectOutput(t, open, "rabbitmq-server", "config", "--config", t.TempDir(), "--data-dir", "d")
+	t.Setenv("RABBITMQ_ENABLED_PLUGINS", "")
+	inImage(t)
+	expectOutput(t, open, "config", "--data-dir", "d")
+}

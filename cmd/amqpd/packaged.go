@@ -26,7 +26,7 @@ func inspectedNode(cmd *cobra.Command) config.Input {
 		in.Flags, in.Defaults = record.Flags, record.Defaults
 		return in
 	}
-	in := config.FromFlags(cmd.Flags())
+	in := settingsOf(cmd)
 	switch {
 	case exists(ownDataDir):
 	case exists(imageMarker):
@@ -41,7 +41,7 @@ func inspectedNode(cmd *cobra.Command) config.Input {
 // servedNode returns the settings of the node that a command starts. In the image, `serve` starts the same node as
 // `rabbitmq-server`. With settings or data of its own, the node keeps amqpd's defaults, and so its name and its logins.
 func servedNode(cmd *cobra.Command) config.Input {
-	in := config.FromFlags(cmd.Flags())
+	in := settingsOf(cmd)
 	directory, _ := os.Getwd()
 	switch {
 	case !exists(imageMarker), exists(ownDataDir):
@@ -50,6 +50,16 @@ func servedNode(cmd *cobra.Command) config.Input {
 		in.Defaults["data-dir"] = config.RabbitDefaults["data-dir"] // the working directory is not in a volume
 	default:
 		addRabbitDefaults(in)
+	}
+	return in
+}
+
+// settingsOf returns the settings of a command line. In the image the metrics are open to other hosts, as in RabbitMQ's image,
+// because nothing outside a container can reach its loopback address.
+func settingsOf(cmd *cobra.Command) config.Input {
+	in := config.FromFlags(cmd.Flags())
+	if exists(imageMarker) {
+		in.Defaults["metrics-listen"] = config.OpenMetrics
 	}
 	return in
 }
@@ -67,7 +77,7 @@ func namesNode(in config.Input) bool {
 
 // addRabbitDefaults gives the settings the defaults of rabbitmq-server, which the image runs.
 func addRabbitDefaults(in config.Input) {
-	maps.Copy(in.Defaults, config.FromFlags(rabbitmqServerCommand().Flags()).Defaults)
+	maps.Copy(in.Defaults, settingsOf(rabbitmqServerCommand()).Defaults)
 }
 
 func exists(path string) bool {

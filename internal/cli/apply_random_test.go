@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -248,7 +246,7 @@ func TestApply_AnInterruptedRunIsRepeated(t *testing.T) {
 	n, r := startNode(t), testseed.New()
 	n.as("policymaker")
 	var left atomic.Int64
-	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Addr("http")})
+	node := silentProxy(n.Addr("http"))
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		switch remaining := left.Add(-1); {
 		case remaining > 0:

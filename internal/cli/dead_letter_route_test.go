@@ -3,8 +3,6 @@ package cli_test
 import (
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"strings"
 	"testing"
 )
@@ -51,7 +49,7 @@ func TestDeletions_AskOnlyAboutTheKeysOfEmptyQueues(t *testing.T) {
 func TestDeletions_WorkWithoutAPreview(t *testing.T) {
 	n := startNode(t)
 	n.as("management")
-	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Addr("http")})
+	proxy := silentProxy(n.Addr("http"))
 	for _, status := range []int{http.StatusMethodNotAllowed, http.StatusNotFound, http.StatusUnauthorized} {
 		front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if strings.HasPrefix(r.URL.Path, "/api/preview/") {

@@ -3,8 +3,6 @@ package cli_test
 import (
 	"net/http"
 	"net/http/httptest"
-	"net/http/httputil"
-	"net/url"
 	"sync/atomic"
 	"testing"
 
@@ -46,7 +44,7 @@ func TestStandbyClose_AsksAndIsShownUntilReopen(t *testing.T) {
 
 func TestStandbyClose_WaitsUntilTheSiteAnswers(t *testing.T) {
 	n := startNode(t).as("administrator")
-	toNode := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Addr("http")})
+	toNode := silentProxy(n.Addr("http"))
 	var requests atomic.Int64
 	returning := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if requests.Add(1) <= 3 {
@@ -75,7 +73,7 @@ func TestStandbyClose_WaitsUntilTheSiteAnswers(t *testing.T) {
 // An ingress answers 404 while the site behind it is down, and a login gateway answers 401 or redirects.
 func TestStandbyClose_WaitsThroughTheAnswersOfAProxy(t *testing.T) {
 	n := startNode(t).as("administrator")
-	toNode := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: n.Addr("http")})
+	toNode := silentProxy(n.Addr("http"))
 	statuses := []int{http.StatusNotFound, http.StatusUnauthorized}
 	var requests atomic.Int64
 	ingress := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

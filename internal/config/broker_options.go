@@ -56,6 +56,7 @@ func (c *Config) BrokerOptions() broker.Options {
 		DefaultQueueType: c.defaultQueueType,
 		SpreadLeaders:    c.spreadLeaders,
 		QuorumReplicas:   int(c.quorumReplicas),
+		ClassicReplicas:  int(c.classicReplicas),
 		DefaultPrefetch:  c.prefetch, DefaultGlobalPrefetch: c.globalPrefetch,
 		QueueTypes:       c.queueTypes,
 		Interceptors:     c.interceptors,

@@ -29,6 +29,12 @@ var clientRows = []setting{
 		set:     into(func(c *Config) *uint16 { return &c.quorumReplicas }, parse.Number[uint16](1, math.MaxUint16)),
 	},
 	{
+		key: "classic-queue-replicas", kind: "number", def: "1",
+		changes: atStart,
+		doc:     "replicas of each durable classic queue in a cluster, unless its policy has a ha-mode; a higher number also applies to existing queues, and a lower one only to new queues",
+		set:     into(func(c *Config) *uint16 { return &c.classicReplicas }, parse.Number[uint16](1, math.MaxUint16)),
+	},
+	{
 		key: "default-prefetch", kind: "number", def: "0",
 		changes: immediately,
 		doc:     "prefetch limit of each consumer on a new AMQP 0-9-1 or STOMP channel, until the client sets one; 0 for none",

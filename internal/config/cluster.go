@@ -25,7 +25,7 @@ type ClusterSettings struct {
 
 	Secret       string      // shared by all nodes
 	ExtraSecrets []string    // also accepted
-	Encrypt      bool        // also encrypt message traffic between nodes
+	Encrypt      bool        // encrypt message traffic between nodes too
 	TLS          TLSSettings // versions and ciphers are unused: nodes speak TLS 1.3
 
 }

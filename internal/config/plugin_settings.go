@@ -117,7 +117,7 @@ func (pl *ProtocolPlugin) rows() []setting {
 			key: "web-" + pl.Name + "-max-connections", kind: "number", def: parse.UnlimitedCap,
 			changes: atStart,
 			doc:     "maximum number of " + pl.title + " connections per WebSocket listener",
-			rabbit:  rabbitKeys{keys: web + "max_connections"},
+			rabbit:  rabbitKeys{keys: webKeys("max_connections tcp.max_connections")},
 			set:     into(func(c *Config) *int { return &pl.field(c).maxConnections }, parse.CapValue),
 		},
 		{

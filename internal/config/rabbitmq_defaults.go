@@ -13,6 +13,7 @@ import (
 
 	"amqpd/disk"
 	"amqpd/internal/config/parse"
+	"amqpd/internal/config/rabbitconf"
 )
 
 // RabbitMQ's files bring RabbitMQ's defaults. These decide where a node's data is, what the node is called and who
@@ -28,6 +29,9 @@ var RabbitDefaults = map[string]string{
 	"node-name":        "rabbit@<hostname>",
 	CertificateNameKey: "distinguished_name",
 }
+
+// OpenMetrics is the address at which other machines can read the metrics.
+const OpenMetrics = ":15692"
 
 // recordName is the file in the data directory that lists the keys with RabbitMQ's default. Earlier releases ignore it.
 const recordName = "RABBITMQ_DEFAULTS"
@@ -49,6 +53,11 @@ type impliedValue struct{ text, place string }
 // implyDefaults chooses the defaults that depend on RabbitMQ's files and on the data directory.
 func (s *sources) implyDefaults() error {
 	s.implied = map[string]impliedValue{}
+	// With RabbitMQ's list of plugins, rabbitmq_prometheus decides whether the port is open, and opens it to other machines.
+	hasPluginList := len(s.Find(strings.Fields(rabbitconf.PluginKeys))) > 0
+	if hasPluginList && s.usesTableDefault(rowsOf([]string{"metrics-listen"})[0]) {
+		s.implied["metrics-listen"] = impliedValue{OpenMetrics, byRabbitMQ}
+	}
 	dirRow := rowsOf([]string{"data-dir"})[0]
 	// A node without an environment is embedded, and must not use the machine's directories.
 	if s.rabbitFiles && s.Env != nil && s.usesTableDefault(dirRow) {

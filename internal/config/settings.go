@@ -38,6 +38,7 @@ type Config struct {
 	HTTPTLS          bool     // HTTPListen speaks TLS
 	HTTPPrefix       string   // "" or a path such as /broker
 	HTTPSListen      []string // host:port list; empty means off
+	HTTPLimits       HTTPLimits
 	MetricsListen    []string // host:port list; empty means off
 	MetricsTLSListen []string // host:port list; empty means off
 	ProxyProtocol    bool     // AMQP and stream connections begin with a PROXY header
@@ -77,6 +78,7 @@ type Config struct {
 	defaultQueueType string   // "" means classic
 	spreadLeaders    bool     // of new queues without a locator
 	quorumReplicas   uint16
+	classicReplicas  uint16
 	prefetch         uint16 // the default for each consumer
 	globalPrefetch   uint16 // the default for each channel
 	Generation       int    // see package generation
@@ -162,7 +164,7 @@ type setting struct {
 // settings lists every setting, in the order of the docs. Flags, environment variables, file keys,
 // --help and docs/reference/settings.md are derived from it. A new setting needs a row here, a field in
 // config and the code that uses it.
-var settings = slices.Concat(listenRows, amqp10Rows, amqp10Plugin.rows(), streamRows, stompRows, mqttRows, tlsRows, loginRows, backendRows, anonymousRows, DefinitionsTLS.rows(), firstStartRows, accessRows, vhostRows, clientRows, eventRows, healthRows, retainedRows, shovelRows, nodeRows, tagRows)
+var settings = slices.Concat(listenRows, amqp10Rows, amqp10Plugin.rows(), streamRows, stompRows, mqttRows, tlsRows, loginRows, backendRows, anonymousRows, DefinitionsTLS.rows(), firstStartRows, accessRows, connectionRows, vhostRows, clientRows, eventRows, healthRows, retainedRows, shovelRows, nodeRows, tagRows)
 
 // listenRows configure the node's identity and listeners.
 var listenRows = []setting{
@@ -251,9 +253,9 @@ var listenRows = []setting{
 		set:     into(func(c *Config) *bool { return &c.Prometheus }, parse.Bool),
 	},
 	{
-		key: "metrics-listen", kind: "addresses", def: ":15692",
+		key: "metrics-listen", kind: "addresses", def: "127.0.0.1:15692",
 		changes: atStart,
-		doc:     "comma-separated host:port list for Prometheus metrics; without metrics-login, let only your monitoring reach it; empty disables it",
+		doc:     "comma-separated host:port list for Prometheus metrics, which need no login without metrics-login; empty disables it; the default is " + OpenMetrics + " in the image and with RabbitMQ's plugin list",
 		rabbit:  rabbitKeys{keys: "prometheus.tcp.listener prometheus.tcp prometheus.tcp.port prometheus.tcp.ip", text: rabbitconf.WebAddress("15692")},
 		set:     into(func(c *Config) *[]string { return &c.MetricsListen }, parse.Addresses),
 	},
@@ -420,9 +422,9 @@ var nodeRows = []setting{
 		set:     into(func(c *Config) *[]string { return &c.Cluster.ExtraSecrets }, parse.Secrets),
 	},
 	{
-		key: "cluster-encrypt", kind: "switch", def: "false",
+		key: "cluster-encrypt", kind: "switch", def: "true",
 		changes: atStart,
-		doc:     "also encrypt message traffic between nodes, and reject unencrypted connections; definitions and HTTP requests are always encrypted",
+		doc:     "encrypt messages and statistics between nodes; they are plain text only between two nodes that both turn it off, and definitions and HTTP requests never are",
 		rabbit:  rabbitKeys{keys: distributionKeys, text: encryptsDistribution},
 		set:     into(func(c *Config) *bool { return &c.Cluster.Encrypt }, parse.Bool),
 	},
@@ -580,8 +582,8 @@ var nodeRows = []setting{
 	{
 		key: "loopback-users", kind: "list", def: "guest",
 		changes: connections,
-		doc:     "comma-separated users who may connect only from localhost; none means no such users",
-		rabbit:  rabbitKeys{keys: "loopback_users loopback_users.$user", text: rabbitconf.Chosen},
+		doc:     "comma-separated users who may connect only from localhost, or as NAME:private also from private networks; none means no such users",
+		rabbit:  rabbitKeys{keys: "loopback_users loopback_users.$user", text: rabbitconf.LoopbackUsers},
 		set:     into(func(c *Config) *[]string { return &c.LoopbackUsers }, parse.Users),
 	},
 	{

@@ -9,6 +9,7 @@ import (
 
 	"amqpd/broker"
 	"amqpd/broker/auth"
+	"amqpd/internal/reach"
 	"amqpd/internal/refusal"
 )
 
@@ -26,6 +27,7 @@ func (s *Server) admit(w http.ResponseWriter, r *http.Request) bool {
 		if from, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			login.Peer = from.Addr().AsSlice()
 		}
+		login.Behind = reach.OfHeaders(r)
 		login.Present = func() bool { return r.Context().Err() == nil }
 		user, err := s.broker.LoginOverHTTP(login)
 		if errors.Is(err, auth.ErrBusy) {

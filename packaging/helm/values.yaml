@@ -39,7 +39,7 @@ protocols:
 tls:
   # A Secret with tls.crt and tls.key. It adds a TLS port for each protocol.
   existingSecret: ""
-  only: false # closes all plain ports, also that of the metrics, and sets cluster-encrypt
+  only: false # closes all plain ports, also that of the metrics
   verifyClients: false # sets tls-verify-peer, with the Secret's ca.crt
 
 # RabbitMQ's definitions, loaded at a start if they have changed.

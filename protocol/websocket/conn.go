@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/reach"
 	"amqpd/internal/refusal"
 	"amqpd/protocol"
 )
@@ -59,6 +60,7 @@ type codec struct {
 	upgraded       bool
 	user, password string // of the request's Authorization header
 	hasLogin       bool
+	behind         reach.Distance // according to the request's headers
 
 	in      input
 	counted bool // in server.open

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/internal/reach"
 	"amqpd/internal/refusal"
 )
 
@@ -54,10 +55,14 @@ func (c *codec) upgrade(b []byte) (used int) {
 		return 0
 	}
 	c.user, c.password, c.hasLogin = r.BasicAuth()
+	c.behind = reach.OfHeaders(r)
 	c.upgraded = true
 	c.broker.Send(0, raw(response))
 	return used
 }
+
+// Behind is for protocol.Behind.
+func (c *codec) Behind() reach.Distance { return c.behind }
 
 // accept returns the response that upgrades a request, or why there is none.
 func (o *Options) accept(r *http.Request) (response string, refused *denial) {

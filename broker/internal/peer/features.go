@@ -62,6 +62,7 @@ const (
 	FeatureDefaultReplicas // a declare may carry its node's default number of replicas
 	FeatureClosing         // meta.ClosedParameter
 	FeatureAfter090        // the node is newer than 0.9.0, and understands what that release does not between nodes
+	FeatureClassicReplicas // meta.MirrorQueues, and a default number of replicas in the declare of a classic queue
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -115,6 +116,7 @@ var featureNames = [...]string{
 	FeatureDefaultReplicas: "default-replicas",
 	FeatureClosing:         "closing",
 	FeatureAfter090:        "after-0.9.0",
+	FeatureClassicReplicas: "classic-replicas",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

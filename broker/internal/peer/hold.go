@@ -28,7 +28,9 @@ type Protection struct {
 
 // Held lists the features that a hold keeps off. TestRollback_EveryFormatIsDecided in package test names the new ones that
 // need no hold.
-var Held = []Protection{}
+var Held = []Protection{
+	{FeatureClassicReplicas, "Durable classic queues are mirrored without a policy, if classic-queue-replicas asks for that."},
+}
 
 // heldEarlier lists the features whose records release 0.6.0 misreads. That release opens the same format as 0.7.0, so only
 // Options.Finalize keeps it out. These features therefore stay off if that call fails, and during the hold of a single node

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"amqpd/broker/auth"
 	"amqpd/cluster/meta"
 	"amqpd/internal/config/parse"
 	"amqpd/memory"
@@ -104,6 +105,23 @@ func Chosen(found []rabbitmq.Entry) (string, bool) {
 		return "none", true
 	}
 	return strings.Join(names, ","), true
+}
+
+// LoopbackUsers is Chosen for loopback_users. It also takes loopback_users.NAME = private, which RabbitMQ lacks and the
+// image's own file has. A whole list, such as loopback_users = none, replaces that default of the image.
+func LoopbackUsers(found []rabbitmq.Entry) (string, bool) {
+	hasList := slices.ContainsFunc(found, func(e rabbitmq.Entry) bool { return e.Key == "loopback_users" })
+	found = slices.Clone(found)
+	for i, e := range found {
+		switch {
+		case e.Value != "private" || e.Key == "loopback_users":
+		case hasList:
+			found[i].Value = "false"
+		default:
+			found[i].Key += auth.PrivateSuffix
+		}
+	}
+	return Chosen(found)
 }
 
 // Milliseconds converts a timeout. RabbitMQ's words for no timeout, and values of about a year or

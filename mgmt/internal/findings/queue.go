@@ -45,6 +45,8 @@ type Queue struct {
 	Stale      bool   // its leader has stopped reporting
 	Replicas   nodes.Copies
 	MissingDLX bool // its dead-letter exchange does not exist
+	// MirroredByDefault means that it has replicas without a policy, by the setting classic-queue-replicas.
+	MirroredByDefault bool
 
 	// Messages per second. Growth is that of the ready messages.
 	Published, Delivered, Acked, Growth float64

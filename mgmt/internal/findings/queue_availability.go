@@ -21,7 +21,7 @@ func (q *Queue) lacksLeader() bool {
 // nodes after its node was replaced: the lost one, and the empty one that is to take its place.
 func (q *Queue) asksForReplicas() bool {
 	_, replicated := q.Arguments.Get(meta.ReplicatedArgument)
-	return q.Kind != "classic" || replicated || q.settings().HAMode != ""
+	return q.Kind != "classic" || replicated || q.MirroredByDefault || q.settings().HAMode != ""
 }
 
 // forceLeadEmpty is the way back for a queue without replicas whose node does not return.

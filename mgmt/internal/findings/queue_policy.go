@@ -26,7 +26,7 @@ func AsksForReplicas(d policy.Definition) bool {
 // has ha-mode has got what that policy asks for, even if that is one replica.
 func notMirrored(q *Queue) *Finding {
 	_, hasMode := q.EffectivePolicy["ha-mode"]
-	if hasMode || q.Kind != "classic" || !q.Durable || q.Exclusive {
+	if hasMode || q.MirroredByDefault || q.Kind != "classic" || !q.Durable || q.Exclusive {
 		return nil
 	}
 	mirror := q.MirroringPolicy(q.Vhost, q.Name)

@@ -15,6 +15,7 @@ cluster-listen: ":25672"
 cluster-join: {{ $nodes }}:25672,{{ include "amqpd.name" . }}-join:25672
 cluster-expect: {{ max 1 .Values.replicas }}
 cluster-partition-handling: pause_minority
+classic-queue-replicas: 3
 {{- if $tls.only }}
 {{- $_ := required "tls.only needs tls.existingSecret" $tls.existingSecret }}
 cluster-encrypt: true

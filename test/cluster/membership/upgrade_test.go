@@ -23,10 +23,10 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, from := range []struct {
 		release string
-		encrypt bool
-	}{{mixed.Last, false}, {mixed.Last, true}, {"0.2.0", false}} {
-		t.Run(from.release+",encrypt="+strconv.FormatBool(from.encrypt), func(t *testing.T) {
-			s := newScenario(t, mixed.Release(t, from.release), faults.OnLoopback[*node.Node](t, 3), 0, "--cluster-encrypt="+strconv.FormatBool(from.encrypt))
+		flags   []string // without any, the old nodes send plain text and the upgraded ones encrypt
+	}{{mixed.Last, nil}, {mixed.Last, []string{"--cluster-encrypt=true"}}, {"0.2.0", []string{"--cluster-encrypt=false"}}} {
+		t.Run(from.release+strings.Join(from.flags, ""), func(t *testing.T) {
+			s := newScenario(t, mixed.Release(t, from.release), faults.OnLoopback[*node.Node](t, 3), 0, from.flags...)
 			beforeKeys := from.release == "0.2.0"
 			s.Nodes[0].Ask("PUT", "/api/queues/%2F/keyed", keyedQueue) // such a release stores the arguments unread
 			for round, n := range s.Nodes {

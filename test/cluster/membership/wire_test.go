@@ -30,24 +30,24 @@ func (p *tap) saw(text string) bool {
 }
 
 // Two nodes can form a cluster through one forwarded TCP port each. Forwarded HTTP requests are always
-// encrypted, and so are messages if either node sets cluster-encrypt.
+// encrypted, and so are messages unless both nodes turn cluster-encrypt off.
 func TestWire(t *testing.T) {
 	t.Parallel()
-	for _, encrypt := range []string{"false", "true"} {
-		t.Run("encrypt="+encrypt, func(t *testing.T) {
+	for name, flags := range map[string][]string{"both off": {"--cluster-encrypt=false"}, "one by default": nil} {
+		t.Run(name, func(t *testing.T) {
 			c := amqpd.NewCluster(t, node.Loopback(2), "--cluster-expect", "2")
 			var wire tap
 			listen := strings.Split(c.Join(), ",")
 			forward := proxy.Options{Host: "127.0.0.1", Tap: &wire} // as a container runtime does
 			outside := []string{forward.New(t, listen[0]).Addr, forward.New(t, listen[1]).Addr}
-			a := c.Add(t.TempDir(), "--cluster-advertise", outside[0], "--cluster-join", outside[1], "--cluster-encrypt="+encrypt)
-			b := c.Add(t.TempDir(), "--cluster-advertise", outside[1], "--cluster-join", outside[0])
+			a := c.Add(t.TempDir(), append(flags, "--cluster-advertise", outside[0], "--cluster-join", outside[1])...)
+			b := c.Add(t.TempDir(), "--cluster-advertise", outside[1], "--cluster-join", outside[0], "--cluster-encrypt=false")
 			node.KillAll(c.Nodes)
 			queue(t, a, "q")
 			publish(t, b, "q", "confidential body")
 			expect(t, b, "q", "confidential body")
 			b.Ask("DELETE", "/api/queues/%2F/q/contents", "")
-			if read := wire.saw("confidential body"); read != (encrypt == "false") {
+			if read := wire.saw("confidential body"); read != (name == "both off") {
 				t.Errorf("the message can be read: %t", read)
 			}
 			if wire.saw("X-Amqpd-User") || wire.saw(node.Secret) {

@@ -28,7 +28,7 @@ var dryRun = []string{"--dry-run"}
 func (p *pair) rewrite(edit func(route string, item object)) {
 	api, err := url.Parse(p.source.api)
 	must.OK(p.t, err)
-	forward := httputil.NewSingleHostReverseProxy(api)
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(api) }} // guest cannot log in with X-Forwarded-For
 	forward.ModifyResponse = func(r *http.Response) error {
 		if r.StatusCode != http.StatusOK || !strings.Contains(r.Header.Get("Content-Type"), "json") {
 			return nil

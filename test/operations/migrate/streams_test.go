@@ -115,7 +115,7 @@ func messageAfterTheCopy(t *testing.T, likeRabbitMQ bool, reason string) {
 	source.fill("s", false, streamType, numbered(4))
 	api, err := url.Parse(source.api)
 	must.OK(t, err)
-	forward := httputil.NewSingleHostReverseProxy(api)
+	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(api) }} // guest cannot log in with X-Forwarded-For
 	var down atomic.Bool
 	publish := sync.OnceFunc(func() {
 		source.fill("s", false, streamType, numbered(1))

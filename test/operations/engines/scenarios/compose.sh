@@ -13,6 +13,10 @@ three_nodes_run() {
 	curl -fsS -u guest:guest localhost:15673/api/nodes | jq -e 'map(select(.running)) | length == 3'
 }
 
+has_three_replicas() {
+	curl -fsS -u guest:guest localhost:15673/api/queues/%2F/ledger.mirrored | jq -e '.policy == "ttl" and (.synchronised_slave_nodes | length == 2)'
+}
+
 up() {
 	compose up --wait --wait-timeout 180
 	eventually 90 three_nodes_run
@@ -40,8 +44,10 @@ change_subnet() {
 }
 
 up
-compose exec -T node1 rabbitmqctl "${MIRROR_POLICY[@]}"
+compose exec -T node1 rabbitmqctl set_policy ttl '^ledger' '{"message-ttl": 86400000}'
 start_ledger amqp://guest:guest@127.0.0.1:567{2,3,4}/
+eventually 30 has_three_replicas
+say "a durable queue is mirrored, although its policy does not ask for that"
 step "a crash, and the restart policy" crash
 step "kill all" kill_all node1 node2 node3
 step "kill all, and swap the addresses" kill_all node2 node3 node1

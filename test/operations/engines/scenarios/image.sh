@@ -1,7 +1,7 @@
 # Runs single containers as docs/start/install.md and docs/reference/containers.md describe them.
 start_docker
 build_image amqpd
-ports=(-p 5672:5672 -p 15672:15672)
+ports=(-p 5672:5672 -p 15672:15672 -p 15692:15692)
 
 # web LOGIN PATH requests the management API from another host.
 web() {
@@ -56,5 +56,7 @@ say "a derived image can write plugins and settings as the user rabbitmq"
 
 start_node "${ports[@]}" --memory 256m --user 1234 --read-only --health-interval 2s -v only:/var/lib/rabbitmq amqpd
 prints "\"mem_limit\":$((256 * 1024 * 1024 * 6 / 10))," web guest:guest nodes
+prints rabbitmq_build_info ip netns exec outside curl -fsS -m 10 10.200.0.1:15692/metrics
+prints 'only log in via localhost' curl -sS -m 10 -u guest:guest -H 'X-Forwarded-For: 203.0.113.9' localhost:15672/api/whoami
 eventually 90 prints '^healthy$' docker inspect -f '{{.State.Health.Status}}' mq
 say "any user, a read-only root, the memory limit and the health check work"

@@ -1,0 +1,124 @@
+// Package reach tells how far away a client is, for the users who may log in only from nearby.
+//
+// The address of a socket is not enough. A browser on the node's machine connects from loopback for a page of any site, and
+// so does a proxy for any of its clients. Both say so in their HTTP headers. Headers can only make a client more distant than
+// its address does, so a client gains nothing by forging them.
+package reach
+
+import (
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Distance says where a client is. A greater value is farther away.
+type Distance uint8
+
+// The distances.
+const (
+	Local   Distance = iota // on this machine
+	Private                 // in a private network
+	Public                  // anywhere else, or unknown
+)
+
+// sharedAddresses are not routed on the internet either (RFC 6598). Some Kubernetes networks and VPNs use them.
+var sharedAddresses = netip.MustParsePrefix("100.64.0.0/10")
+
+// OfIP returns the distance of an address. Nil stands for a client in this process.
+func OfIP(ip net.IP) Distance {
+	if ip == nil {
+		return Local
+	}
+	address, _ := netip.AddrFromSlice(ip)
+	return ofAddress(address)
+}
+
+func ofAddress(address netip.Addr) Distance {
+	address = address.Unmap()
+	switch {
+	case address.IsLoopback():
+		return Local
+	case address.IsPrivate(), address.IsLinkLocalUnicast(), sharedAddresses.Contains(address):
+		return Private
+	}
+	return Public
+}
+
+// OfHeaders returns the distance of the web page or the proxy's client for which a request was sent. It is Local if the
+// headers name neither.
+func OfHeaders(r *http.Request) Distance {
+	farthest := Local
+	for name, values := range r.Header {
+		for _, value := range values {
+			switch {
+			case name == "Origin":
+				farthest = max(farthest, ofOrigin(value, r.Host))
+			case name == "Forwarded":
+				farthest = max(farthest, ofForwarded(value))
+			case name == "X-Forwarded-For", name == "X-Real-Ip":
+				farthest = max(farthest, ofClients(strings.Split(value, ",")))
+			case name == "Via", strings.HasPrefix(name, "X-Forwarded-"):
+				farthest = max(farthest, Private)
+			}
+		}
+	}
+	return farthest
+}
+
+// ofForwarded returns the distance of the clients in a Forwarded header (RFC 7239).
+func ofForwarded(value string) Distance {
+	var clients []string
+	for pair := range strings.FieldsFuncSeq(value, func(c rune) bool { return c == ',' || c == ';' }) {
+		key, client, _ := strings.Cut(strings.TrimSpace(pair), "=")
+		if strings.EqualFold(key, "for") {
+			clients = append(clients, client)
+		}
+	}
+	return ofClients(clients)
+}
+
+// ofClients returns the distance of the farthest client that proxies have named. A loopback address does not make a client
+// local, because a proxy may have passed on what the client itself wrote.
+func ofClients(clients []string) Distance {
+	farthest := Private
+	for _, client := range clients {
+		client = strings.Trim(client, `" `)
+		host, _, err := net.SplitHostPort(client)
+		if err != nil {
+			host = strings.Trim(client, "[]")
+		}
+		address, _ := netip.ParseAddr(host) // an invalid address is Public
+		farthest = max(farthest, ofAddress(address))
+	}
+	return farthest
+}
+
+// privateDomains are the suffixes under which nobody can register a name on the internet.
+var privateDomains = []string{".local", ".internal", ".test", ".home.arpa"}
+
+// ofOrigin returns the distance of the page that has made a browser send a request to the host requested.
+func ofOrigin(origin, requested string) Distance {
+	page, err := url.Parse(strings.ToLower(origin))
+	if err != nil || page.Scheme == "" { // any site can give a page the origin "null"
+		return Public
+	}
+	host := page.Hostname()
+	if page.Scheme == "file" || host == "localhost" || strings.HasSuffix(host, ".localhost") {
+		return Local
+	}
+	address, err := netip.ParseAddr(host)
+	if err == nil {
+		return ofAddress(address)
+	}
+	// A page on the host that the request is for, such as the console, is not from another site. It is not local either,
+	// because any site can point its own name at 127.0.0.1.
+	isOwnHost := strings.EqualFold(host, (&url.URL{Host: requested}).Hostname())
+	inPrivateDomain := slices.ContainsFunc(privateDomains, func(suffix string) bool { return strings.HasSuffix(host, suffix) })
+	if isOwnHost || inPrivateDomain || !strings.Contains(host, ".") {
+		return Private
+	}
+	return Public
+}

@@ -1,0 +1,57 @@
+package reach
+
+import (
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+)
+
+func TestOfIP(t *testing.T) {
+	for want, addresses := range map[Distance]string{
+		Local:   "127.0.0.1 127.0.1.1 ::1",
+		Private: "10.1.2.3 172.17.0.1 192.168.65.1 100.96.0.4 169.254.1.2 fd00::1 fe80::1",
+		Public:  "203.0.113.9 172.32.0.1 0.0.0.0 2001:db8::1",
+	} {
+		for address := range strings.FieldsSeq(addresses) {
+			if got := OfIP(net.ParseIP(address)); got != want {
+				t.Errorf("%s: %d, want %d", address, got, want)
+			}
+		}
+	}
+}
+
+func TestOfHeaders(t *testing.T) {
+	for line, want := range map[string]Distance{
+		"Accept: */*":                              Local,
+		"Origin: http://localhost:3000":            Local,
+		"Origin: http://app.localhost":             Local,
+		"Origin: http://[::1]:8080":                Local,
+		"Origin: file://":                          Local,
+		"Origin: http://192.168.1.5":               Private,
+		"Origin: http://frontend:3000":             Private,
+		"Origin: http://shop.test":                 Private,
+		"Origin: https://mq.example.org":           Private,
+		"Origin: https://other.example":            Public,
+		"Origin: http://localhost.other.example":   Public,
+		"Origin: http://127.0.0.1.other.example":   Public,
+		"Origin: null":                             Public,
+		"X-Forwarded-Proto: https":                 Private,
+		"Via: 1.1 proxy":                           Private,
+		"X-Forwarded-For: 127.0.0.1":               Private,
+		"X-Forwarded-For: 10.0.0.1:4711, fd00::1":  Private,
+		"X-Forwarded-For: 10.0.0.1, 203.0.113.9":   Public,
+		"X-Real-IP: 203.0.113.9":                   Public,
+		"Forwarded: proto=https":                   Private,
+		`Forwarded: for="[fd00::1]:4711";proto=ws`: Private,
+		"Forwarded: for=10.0.0.1, For=203.0.113.9": Public,
+		"Forwarded: for=unknown":                   Public,
+	} {
+		r := &http.Request{Host: "mq.example.org:15672", Header: http.Header{}}
+		name, value, _ := strings.Cut(line, ": ")
+		r.Header.Set(name, value)
+		if got := OfHeaders(r); got != want {
+			t.Errorf("%s: %d, want %d", line, got, want)
+		}
+	}
+}
