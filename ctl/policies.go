@@ -215,7 +215,7 @@ func listParameters(c *call) error {
 	r := rows{columns: []string{"component", "name", "value"}, blankIfEmpty: true}
 	for _, p := range found {
 		if p.Vhost == c.vhost {
-			r.list = append(r.list, []any{p.Component, p.Name, compact(p.Value)})
+			r.list = append(r.list, []any{p.Component, p.Name, c.parameterText(p.Value)})
 		}
 	}
 	return c.print(r)
@@ -246,7 +246,7 @@ func listGlobalParameters(c *call) error {
 	}
 	r := rows{columns: []string{"name", "value"}, blankIfEmpty: true}
 	for _, p := range found {
-		r.list = append(r.list, []any{p.Name, compact(p.Value)})
+		r.list = append(r.list, []any{p.Name, c.parameterText(p.Value)})
 	}
 	return c.print(r)
 }

@@ -1,9 +1,14 @@
 package ctl
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+
+	"amqpd/internal/passwords"
 )
 
 // report implements rabbitmqctl report, which collects a node's state for troubleshooting. A section
@@ -31,11 +36,28 @@ func report(c *call) error {
 // include runs another command as a section of this one, without arguments.
 func (c *call) include(part func(*call) error) {
 	one := *c
-	one.args = nil
+	one.args, one.inReport = nil, true
 	if err := part(&one); err != nil {
 		fmt.Fprintln(c.Out, err)
 	}
 	fmt.Fprintln(c.Out)
+}
+
+// parameterText returns the value of a parameter as JSON. People attach a report to a question, so there the value has no
+// passwords. list_parameters keeps them, because scripts read its output back.
+func (c *call) parameterText(value json.RawMessage) string {
+	if !c.inReport {
+		return compact(value)
+	}
+	var decoded any
+	decoder := json.NewDecoder(bytes.NewReader(value))
+	decoder.UseNumber()
+	_ = decoder.Decode(&decoded) // the node sends only valid JSON
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(passwords.Hide(decoded)) // what was decoded can be encoded
+	return strings.TrimSpace(text.String())
 }
 
 // printAll prints every column.

@@ -60,6 +60,8 @@ type call struct {
 
 	warnedOfOutage bool   // see warnOfOutage
 	suggestion     string // a hint to print after the failure
+
+	inReport bool // the command is a section of a report
 }
 
 // Run executes one command line of a tool and returns its exit code.

@@ -131,9 +131,9 @@ func startDetached(cmd *cobra.Command) error {
 	if err != nil {
 		return fmt.Errorf("cannot find this program: %w", err)
 	}
-	again := slices.DeleteFunc(slices.Clone(os.Args[1:]), func(a string) bool { return strings.HasPrefix(a, "-detached") || strings.HasPrefix(a, "--detached") })
+	again := slices.DeleteFunc(slices.Clone(givenArguments[1:]), func(a string) bool { return strings.HasPrefix(a, "-detached") || strings.HasPrefix(a, "--detached") })
 	behind := exec.Command(self, again...)
-	behind.Args[0] = os.Args[0]
+	behind.Args[0] = givenArguments[0]
 	behind.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	ready, theirs, err := os.Pipe()
 	if err != nil {

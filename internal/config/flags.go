@@ -1,6 +1,8 @@
 package config
 
 import (
+	"slices"
+
 	"github.com/spf13/pflag"
 
 	"amqpd/internal/config/rabbitconf"
@@ -53,4 +55,9 @@ func FromFlags(fs *pflag.FlagSet) Input {
 		}
 	})
 	return in
+}
+
+// IsSecret reports whether the value of the setting with this key may hold a secret.
+func IsSecret(key string) bool {
+	return slices.ContainsFunc(settings, func(s setting) bool { return s.key == key && s.secret })
 }
