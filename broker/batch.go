@@ -578,6 +578,7 @@ func (t *batch) perform(q *localQueue) {
 		q.watchSync()
 	}
 	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
+	q.notePeak(t.now)
 	q.touchLocked()
 }
 

@@ -179,6 +179,7 @@ type localQueue struct {
 	appliedPolicies appliedPolicies // guarded by mu
 	usage           pace.Usage      // guarded by mu
 	arrivals        age.Handle      // guarded by mu
+	peaks           Peaks           // guarded by mu
 
 	change      changed.Mark[*localQueue]
 	reported    *QueueCounts     // guarded by mu: counts already added to the totals, or nil

@@ -77,6 +77,7 @@ type QueueSample struct {
 	ID          uint64 // never reused for another queue
 	Vhost, Name string
 	QueueCounts
+	Peaks Peaks
 }
 
 // QueueView is a snapshot of a queue. Its tables, slices and definitions are shared and must not be
@@ -324,6 +325,7 @@ const queueFootprint = 2 << 10
 // sampleLocked fills in s. REQUIRES mu.
 func (q *localQueue) sampleLocked(s *QueueSample) {
 	s.ID, s.Vhost, s.Name = q.id, q.vhost.name, q.def.Load().Name
+	s.Peaks = q.peaks
 	q.countsLocked(&s.QueueCounts)
 }
 

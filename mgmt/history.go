@@ -12,15 +12,17 @@ import (
 func (c *call) windows(fault string) (history.Windows, error) {
 	w := history.Windows{Now: c.s.clock(), Past: fault != listRangeFault}
 	until := w.Now
-	if text := c.query(untilInput.name); text != "" {
-		asked, err := strconv.ParseInt(text, 10, 64)
-		if err != nil || asked <= 0 {
-			return w, &apiError{http.StatusBadRequest, fault, str("samples_until must be a Unix time in milliseconds")}
+	text := c.query(untilInput.name)
+	w.WithPeaks = text != ""
+	if w.WithPeaks && text != untilNow {
+		var err error
+		until, err = strconv.ParseInt(text, 10, 64)
+		if err != nil || until <= 0 {
+			return w, &apiError{http.StatusBadRequest, fault, str("samples_until must be a Unix time in milliseconds, or now")}
 		}
-		if !w.Past {
-			return w, &apiError{http.StatusBadRequest, fault, str("samples_until is not available for this list; ask for a single object")}
-		}
-		until = min(asked, until)
+	}
+	if w.WithPeaks && !w.Past {
+		return w, &apiError{http.StatusBadRequest, fault, str("samples_until is not available for this list; ask for a single object")}
 	}
 	for _, p := range []struct {
 		name string
@@ -31,10 +33,16 @@ func (c *call) windows(fault string) (history.Windows, error) {
 		if ageErr != nil || stepErr != nil {
 			continue
 		}
-		found, ok := history.NewWindow(age, step, until)
+		found, ok := history.NewWindow(age, step, min(until, w.Now))
 		if !ok {
 			return w, &apiError{http.StatusBadRequest, fault,
 				str("Invalid range parameters: age " + strconv.FormatInt(age, 10) + ", incr " + strconv.FormatInt(step, 10))}
+		}
+		switch {
+		case text == untilNow:
+			found.EndAt(found.NextEnd(), w.Now)
+		case w.WithPeaks:
+			found.EndAt(until, w.Now)
 		}
 		*p.to = found
 	}
@@ -50,7 +58,10 @@ var sampledPaths = map[string][]string{
 	"/api/nodes/{node}":                 {"node_stats"},
 }
 
-var untilInput = input{name: "samples_until", kind: "integer", doc: "The Unix time in milliseconds at which the samples end; by default now"}
+// untilNow is the value of samples_until that includes the step which has not ended yet.
+const untilNow = "now"
+
+var untilInput = input{name: "samples_until", kind: "string", doc: "The Unix time in milliseconds at which the samples end, or now; by default the last whole step"}
 
 // sampleInputs describes the range parameters of a route for the OpenAPI document.
 func sampleInputs(r route) (inputs []input) {

@@ -20,8 +20,8 @@ func (n *restarting) idle(seconds int64) {
 	}
 }
 
-// coarse checks the three samples of five minutes that end at Unix time until, oldest first. A peak that is not 0 follows its
-// sample after "^", and "_" replaces a sample in a gap.
+// coarse checks the three samples of five minutes that end at Unix time until, oldest first. A peak that is neither 0 nor
+// its sample follows that sample after "^", and "_" replaces a sample in a gap.
 func (n *restarting) coarse(path, key string, until int64, want string) {
 	n.test.Helper()
 	query := fmt.Sprint("?lengths_age=600&lengths_incr=300&msg_rates_age=600&msg_rates_incr=300&samples_until=", until*1000)
@@ -42,7 +42,7 @@ func (n *restarting) coarse(path, key string, until int64, want string) {
 			text = "_"
 		}
 		for _, name := range []string{"peak", "peak_rate"} {
-			if peak, _ := sample[name].(float64); peak > 0 {
+			if peak, _ := sample[name].(float64); peak > 0 && peak != sample["sample"] {
 				text += fmt.Sprint("^", peak)
 			}
 		}

@@ -60,6 +60,7 @@ type gone struct {
 type queueState struct {
 	ID uint64
 	broker.QueueCounts
+	Peaks broker.Peaks `json:",omitzero"`
 	broker.QueueState
 	Head uint64 // timestamp of the first message, in seconds; set only if heads was wanted
 	Has  bool   // Head is valid
@@ -176,7 +177,7 @@ func (t *responder) queues(a *answer, want Want) {
 		if !ok || v.ID != list[i].id {
 			continue
 		}
-		s := queueState{ID: v.ID, QueueCounts: v.QueueCounts, QueueState: v.QueueState}
+		s := queueState{ID: v.ID, QueueCounts: v.QueueCounts, Peaks: v.Peaks, QueueState: v.QueueState}
 		if p, placed := t.b.Definitions().Placement(v.ID); placed {
 			s.Epoch = p.Epoch
 		}

@@ -152,7 +152,7 @@ func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
 	view := a.own.Definitions()
 	for _, q := range list {
 		if d, found := view.QueueByID(q.ID); found && !q.outdated(view) {
-			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts}
+			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts, Peaks: q.Peaks}
 			if !f(&s) {
 				break
 			}

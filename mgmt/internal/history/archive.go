@@ -237,7 +237,10 @@ func (a *Archive) take(full bool) (taken []unsavedSince, changes []kv.Pair) {
 	}
 	a.unsaved = slices.Delete(a.unsaved, 0, len(taken))
 
-	h := archiveHeader{Layout: archiveLayout(), Node: a.node, Totals: a.sampled, Objects: a.sampled, TotalGaps: a.s.totalGaps, ObjectGaps: a.s.objectGaps}
+	h := archiveHeader{
+		Layout: archiveLayout(), Node: a.node, Totals: a.sampled, Objects: a.sampled,
+		TotalGaps: a.s.totalGaps, ObjectGaps: a.s.objectGaps, Began: a.s.began,
+	}
 	if len(a.unsaved) > 0 {
 		h.Objects = a.unsaved[0].since
 	}

@@ -42,6 +42,7 @@ type archiveHeader struct {
 	Node                  string
 	Totals, Objects       int64 // Unix times: Totals covers the totals and nodes, Objects the rest
 	TotalGaps, ObjectGaps gaps
+	Began                 int64 // Sampler.began; 0 in a file of release 0.9.0
 }
 
 func (h *archiveHeader) encode() []byte {

@@ -45,6 +45,7 @@ func (s *Sampler) Restore(db, weekDB *kv.DB, node string) *Archive {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.began = h.Began
 	s.totalGaps, s.objectGaps = h.TotalGaps.with(gap{h.Totals, now}), h.ObjectGaps.with(gap{h.Objects, now})
 	err = db.Ascend(nil, func(key, value []byte) bool {
 		if k := string(key); k != headerKey && !r.resume(k, value) {
@@ -113,7 +114,7 @@ func (r *restorer) forget(key string) { (&record{archive: r.Archive, key: key}).
 func (r *restorer) decode(key string, value []byte, keep retention) (series, bool) {
 	s, ok := decodeSeries(value, keep)
 	if ok && r.week.hasEnded(r.now) {
-		r.week.add(key, &s, keep)
+		r.week.add(key, &s, keep, r.s.totalGaps)
 	}
 	return s, ok
 }

@@ -14,7 +14,8 @@
 //	span         one resolution and how long it is kept (retention.go)
 //	track        one metric's history in one span
 //	week         the span of eight days, which is only on disk (week.go)
-//	summary      one metric's change and peak in one step of the week (peaks.go, week_format.go)
+//	summary      one metric's change in one step of the week, and its peak in each minute (peaks.go, week_format.go)
+//	peak         the highest value, or the highest rate between two samples; a queue also knows its own (between.go)
 //	window       the samples that a request asks for (window.go)
 //	measurement  a metric's value, rate and samples, ready to be written as JSON
 //	gap          a period without samples, while the node was down (gaps.go) or a queue's leader was (failovers.go)

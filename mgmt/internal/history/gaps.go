@@ -17,6 +17,16 @@ func (g gaps) cover(at int64) bool {
 	return slices.ContainsFunc(g, func(one gap) bool { return one.From < at && at < one.To })
 }
 
+// within returns the gaps that overlap a period, so that cover is quick for the many samples of that period.
+func (g gaps) within(from, to int64) (some gaps) {
+	for _, one := range g {
+		if one.From < to && from < one.To {
+			some = append(some, one)
+		}
+	}
+	return some
+}
+
 // with returns g plus the newest gap, minus the gaps that are older than the longest retention. g must be sorted and
 // have no overlaps, and so is the result.
 func (g gaps) with(newest gap) gaps {

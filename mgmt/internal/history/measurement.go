@@ -163,6 +163,9 @@ func (p *samples) Write(e *shape.Encoder, _ shape.Columns) {
 		e.Begin('{')
 		e.Member("sample", sample, nil)
 		at := p.timeOf(i)
+		if i == p.n-1 && p.cut != 0 {
+			at = p.cut
+		}
 		e.Member("timestamp", shape.Int(at*1000), nil)
 		switch {
 		case p.peaks == nil || p.peaks[i] == noPeak:

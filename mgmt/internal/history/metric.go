@@ -54,6 +54,9 @@ const (
 	Delayed
 	Prepared
 	InStreams
+	readyPeaks // see between.go
+	unackedPeaks
+	messagesPeaks
 	numMetrics
 )
 

@@ -16,41 +16,71 @@ func (f Metric) exceeds(a, b int64) bool {
 	return a > b
 }
 
-// peaksOf calls each for the values of f in w except the first, which only serves as the base of a counter's increase.
-func peaksOf(f Metric, w *Window, values []int64, each func(peak)) {
+// peaksOf calls each with the peak of f before each sample of w. The first sample only serves as the base of a counter's
+// increase. now is in Unix milliseconds.
+func (s *series) peaksOf(keep retention, f Metric, w *Window, now int64, missing gaps, each func(peak)) {
+	values := s.values(keep, metricTable[f].sum, w, now)
+	var between []int64
+	if counter, exists := peakCounters[f]; exists && w.step == Interval && s.hasHistoryOf(counter) {
+		between = s.values(keep, []Metric{counter}, w, now)
+	}
+	missing = missing.within(w.first(), w.last)
 	for i := 1; i < len(values); i++ {
-		p := peak{w.first() + int64(i)*w.step, values[i]}
-		if !f.gauge() {
+		p := peak{w.timeOf(i), values[i]}
+		switch {
+		case missing.cover(p.at):
+			continue
+		case !f.gauge():
 			p.value = (values[i] - values[i-1]) * Interval / w.step
+		case between != nil:
+			p.value = max(p.value, between[i]-between[i-1])
 		}
 		each(p)
 	}
 }
 
-// summarize appends the summaries of the metrics that changed in the step that ends at Unix time end. A sum such as
+// minutes has the peak of each minute of a step of the week, or noPeak.
+type minutes [peakSlots]int64
+
+var noMinutes = minutes{noPeak, noPeak, noPeak, noPeak, noPeak}
+
+// raise makes value the peak at an index, unless a more notable one is known.
+func (f Metric) raise(peaks []int64, i int, value int64) {
+	if value != noPeak && (peaks[i] == noPeak || f.exceeds(value, peaks[i])) {
+		peaks[i] = value
+	}
+}
+
+// summarize returns the summaries of the metrics that changed in the step that ends at Unix time end. A sum such as
 // Messages gets its own summary, because the peak of a sum is not the sum of the peaks.
-func (s *series) summarize(b []byte, keep retention, end int64) []byte {
+func (s *series) summarize(list []summary, keep retention, end int64, missing gaps) []summary {
 	step := keep[keep.choose(weekStep)].step
 	w := &Window{last: end, step: step, n: int(weekStep/step) + 1}
-	for f := range numMetrics {
+	for f := range readyPeaks {
 		row := &metricTable[f]
-		if row.per != 0 || !s.hasHistoryOf(row.sum...) {
+		counter, hasCounter := peakCounters[f]
+		hasPeaks := hasCounter && s.hasChanged(keep, []Metric{counter}, w)
+		if row.per != 0 || (!hasPeaks && !s.hasChanged(keep, row.sum, w)) {
 			continue
 		}
-		values := s.values(keep, row.sum, w, end*1000)
-		if slices.Min(values) == slices.Max(values) {
-			continue
-		}
-		sum := summary{metric: f, end: end, before: values[0], after: values[w.n-1]}
+		ends := s.values(keep, row.sum, &Window{last: end, step: weekStep, n: 2}, end*1000)
+		sum := summary{metric: f, end: end, before: ends[0], after: ends[1], peaks: noMinutes}
 		if !f.gauge() {
 			sum.before, sum.after = 0, sum.after-sum.before
 		}
-		peaksOf(f, w, values, func(p peak) {
-			if sum.peak.at == 0 || f.exceeds(p.value, sum.peak.value) {
-				sum.peak = p
-			}
+		s.peaksOf(keep, f, w, end*1000, missing, func(p peak) {
+			f.raise(sum.peaks[:], int((p.at-w.first()-1)/peakSlot), max(p.value, 0))
 		})
-		b = sum.appendTo(b)
+		list = append(list, sum)
 	}
-	return b
+	return list
+}
+
+// hasChanged reports whether the sum of some metrics has more than one value in w.
+func (s *series) hasChanged(keep retention, sum []Metric, w *Window) bool {
+	if !s.hasHistoryOf(sum...) {
+		return false
+	}
+	values := s.values(keep, sum, w, w.last*1000)
+	return slices.Min(values) != slices.Max(values)
 }

@@ -51,6 +51,7 @@ type Sampler struct {
 	// Periods without samples. The gaps of objects may start earlier than those of the totals and
 	// nodes, because objects take turns being saved.
 	totalGaps, objectGaps gaps
+	began                 int64 // Unix time of the first sample, in this process or an earlier one
 }
 
 // objectName identifies an object in a virtual host.
@@ -73,6 +74,7 @@ type objectSeries struct {
 	discovered uint32
 	record     *record        // nil if the series is not saved
 	exchange   *meta.Exchange // identifies an exchange, which has no ID
+	seen       broker.Peak    // a queue's latest peak as of the last sample
 }
 
 // seriesMap holds the series of all objects of one kind.
@@ -222,10 +224,7 @@ func (s *Sampler) sampleObjects(now int64) {
 		}
 	}
 	dropUnseen(s, &s.vhosts, now)
-	s.cursor = s.all.VisitQueues(s.cursor, func(q *broker.QueueSample) bool {
-		s.archive.queueChanged(view, q.ID, update(s, &s.queues, s.basic, q.ID, now, queueReadings(s.readings[:0], q)))
-		return true
-	})
+	s.sampleQueues(view, now)
 	s.sampleFailovers(view, now)
 	s.sampleExchanges(view, now)
 	s.sampleClients(now)
@@ -408,6 +407,7 @@ func (s *Sampler) Reset() {
 	s.vhosts, s.queues, s.exchanges = seriesMap[string]{}, seriesMap[uint64]{}, seriesMap[objectName]{}
 	s.connections, s.channels = seriesMap[string]{}, seriesMap[string]{}
 	s.totalGaps, s.objectGaps = nil, nil
+	s.began = s.nextSample() - Interval
 	s.failovers = map[uint64]failovers{}
 	s.mu.Unlock()
 	s.cursor = nodes.Cursor{}

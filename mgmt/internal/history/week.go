@@ -136,25 +136,26 @@ func (w *week) rewind(now int64) bool {
 func (w *week) hasEnded(now int64) bool { return w != nil && now > w.header.Until+weekStep }
 
 // add summarizes the open step of the series that the archive saves under key.
-func (w *week) add(key string, s *series, keep retention) {
-	var buffer [128]byte
-	if summaries := s.summarize(buffer[:0], keep, w.header.Until+weekStep); len(summaries) > 0 {
-		w.appendObject(key, summaries)
+func (w *week) add(key string, s *series, keep retention, missing gaps) {
+	var buffer [16]summary
+	list := s.summarize(buffer[:0], keep, w.header.Until+weekStep, missing)
+	if len(list) == 0 {
+		return
 	}
+	name := weekName(key)
+	shard := shardOf(name)
+	w.open[shard] = appendSummaries(w.open[shard], name, list)
 }
 
 // forget notes that an object was deleted, so that a new one of the same name starts without history. r may be nil.
 func (r *record) forget() {
-	if r != nil && r.archive.week != nil {
-		r.archive.week.appendObject(r.key, nil)
-		r.archive.week.dirty = true
+	if r == nil || r.archive.week == nil {
+		return
 	}
-}
-
-func (w *week) appendObject(key string, summaries []byte) {
-	name := weekName(key)
+	w, name := r.archive.week, weekName(r.key)
 	shard := shardOf(name)
-	w.open[shard] = appendObject(w.open[shard], name, summaries)
+	w.open[shard] = appendObject(w.open[shard], name, nil)
+	w.dirty = true
 }
 
 // advance closes the open step, and opens that of the sample at Unix time now.
@@ -186,24 +187,25 @@ func (a *Archive) closeStep(now int64) {
 		return
 	}
 	s, w := a.s, a.week
-	w.add(totalKey, s.total, retainGlobal)
+	missing := s.totalGaps.within(w.header.Until, now)
+	w.add(totalKey, s.total, retainGlobal, missing)
 	for _, n := range s.all.Nodes() {
 		if sampled := s.nodes.find(n.Name); sampled != nil {
-			w.add(nodePrefix+n.ID, sampled, retainGlobal)
+			w.add(nodePrefix+n.ID, sampled, retainGlobal, missing)
 		}
 	}
-	s.vhosts.addTo(w, retainGlobal)
-	s.queues.addTo(w, s.basic)
-	s.exchanges.addTo(w, s.basic)
+	s.vhosts.addTo(w, retainGlobal, missing)
+	s.queues.addTo(w, s.basic, missing)
+	s.exchanges.addTo(w, s.basic, missing)
 	w.advance(now)
 	a.saveSoon()
 }
 
 // addTo summarizes the series that are saved.
-func (b seriesMap[K]) addTo(w *week, keep retention) {
+func (b seriesMap[K]) addTo(w *week, keep retention, missing gaps) {
 	for _, o := range b {
 		if o.record != nil && o.hasHistory() {
-			w.add(o.record.key, &o.series, keep)
+			w.add(o.record.key, &o.series, keep, missing)
 		}
 	}
 }

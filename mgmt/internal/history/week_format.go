@@ -13,13 +13,16 @@ import (
 //	key      shard, then the step's number, big-endian
 //	chunk    for each object that changed: its name and its summaries, each preceded by its length
 //	summary  metric, before, after-before, peak*peakSlots+slot, all as varints
+//	minutes  for each summary and each slot but that of its peak: 1 + the distance of the slot's peak from that peak,
+//	         or 0 if the slot has no samples, as uvarints
 //
+// The minutes follow their object as an object without a name. Release 0.9.0 wrote none, and skips them.
 // An object without summaries was deleted. What precedes it in the file does not belong to a new object of that name.
 const (
 	weekShards = 4
 	// weekLayout must change with this format. A file with another layout is discarded.
 	weekLayout = 1
-	// peakSlots is the number of parts of a step. The file says in which of them a peak was.
+	// peakSlots is the number of parts of a step. The file has the peak of each.
 	peakSlots = 5
 	peakSlot  = weekStep / peakSlots
 )
@@ -39,7 +42,7 @@ type summary struct {
 	// before and after are a gauge's values at both ends of the step. Counters restart with their process, so for a counter
 	// before is 0 and after is the increase.
 	before, after int64
-	peak          peak
+	peaks         minutes
 }
 
 // weekName shortens an object's key in the archive, because the week's file repeats it in every step.
@@ -79,13 +82,50 @@ func cutField(b []byte) (field, rest []byte) {
 	return b[n : n+int(size)], b[n+int(size):]
 }
 
-func (s *summary) appendTo(b []byte) []byte {
-	slot := (s.peak.at - (s.end - weekStep) - 1) / peakSlot
-	return appendVarints(b, int64(s.metric), s.before, s.after-s.before, max(s.peak.value, 0)*peakSlots+slot)
+// appendSummaries appends an object with its summaries and their minutes.
+func appendSummaries(chunk []byte, name string, list []summary) []byte {
+	var buffers [2][256]byte
+	summaries, others := buffers[0][:0], buffers[1][:0]
+	for i := range list {
+		s := &list[i]
+		top := s.topSlot()
+		highest := max(s.peaks[top], 0)
+		summaries = appendVarints(summaries, int64(s.metric), s.before, s.after-s.before, highest*peakSlots+int64(top))
+		for slot, value := range s.peaks {
+			switch {
+			case slot == top:
+			case value == noPeak:
+				others = append(others, 0)
+			default:
+				others = binary.AppendUvarint(others, uint64(1+max(highest-value, value-highest)))
+			}
+		}
+	}
+	return appendObject(appendObject(chunk, name, summaries), "", others)
 }
 
-// decodeSummaries calls f with the summaries of the step that ends at Unix time end.
-func decodeSummaries(b []byte, end int64, f func(summary)) {
+// topSlot returns the first slot that has the peak of the whole step.
+func (s *summary) topSlot() (top int) {
+	for slot, value := range s.peaks {
+		if value != noPeak && (s.peaks[top] == noPeak || s.metric.exceeds(value, s.peaks[top])) {
+			top = slot
+		}
+	}
+	return top
+}
+
+// cutObject splits the first object, with its minutes, from the rest of a chunk.
+func cutObject(chunk []byte) (name, summaries, others, rest []byte) {
+	name, rest = cutField(chunk)
+	summaries, rest = cutField(rest)
+	if len(rest) > 0 && rest[0] == 0 {
+		others, rest = cutField(rest[1:])
+	}
+	return name, summaries, others, rest
+}
+
+// decodeSummaries calls f with the summaries of the step that ends at Unix time end. others has their minutes, or is empty.
+func decodeSummaries(b, others []byte, end int64, f func(summary)) {
 	for len(b) > 0 {
 		var numbers [4]int64
 		for i := range numbers {
@@ -95,7 +135,23 @@ func decodeSummaries(b []byte, end int64, f func(summary)) {
 			}
 			numbers[i], b = v, b[n:]
 		}
-		at := end - weekStep + (numbers[3]%peakSlots+1)*peakSlot
-		f(summary{Metric(numbers[0]), end, numbers[1], numbers[1] + numbers[2], peak{at, numbers[3] / peakSlots}})
+		s := summary{Metric(numbers[0]), end, numbers[1], numbers[1] + numbers[2], noMinutes}
+		highest, top := numbers[3]/peakSlots, int(numbers[3]%peakSlots)
+		for slot := range s.peaks {
+			if slot == top {
+				s.peaks[slot] = highest
+				continue
+			}
+			code, n := binary.Uvarint(others)
+			others = others[max(n, 0):]
+			switch distance := int64(code) - 1; {
+			case code == 0:
+			case s.metric == DiskFree:
+				s.peaks[slot] = highest + distance
+			default:
+				s.peaks[slot] = highest - distance
+			}
+		}
+		f(s)
 	}
 }

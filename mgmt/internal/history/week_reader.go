@@ -17,7 +17,7 @@ type past struct {
 // step is what one metric of all objects did during one step.
 type step struct {
 	change int64
-	peak   peak // the highest of the objects' peaks
+	peaks  minutes // the highest of the objects' peaks
 }
 
 // pastObject is the state of one object while the file is read from its newest step to its oldest.
@@ -44,12 +44,12 @@ func (p *past) add(o *pastObject, s summary) {
 	}
 	sum := p.steps[s.metric][s.end]
 	if sum == nil {
-		sum = &step{peak: s.peak}
+		sum = &step{peaks: noMinutes}
 		p.steps[s.metric][s.end] = sum
 	}
 	sum.change += s.after - s.before
-	if s.metric.exceeds(s.peak.value, sum.peak.value) {
-		sum.peak = s.peak
+	for slot, value := range s.peaks {
+		s.metric.raise(sum.peaks[:], slot, value)
 	}
 }
 
@@ -60,17 +60,29 @@ func (r Reader) withPast(keys func() []string) Reader {
 		return r
 	}
 	now := r.sampler.clock() // r.Now stands still while the object's node is down, but samples still expire
-	from, needed := r.oldestCoarse(now)
-	if !needed {
+	from, needsFile := r.oldestCoarse(now)
+	if !needsFile && !r.WithPeaks {
 		return r
 	}
 	r.past = &past{now: now}
-	if w := r.sampler.week.Load(); w != nil {
+	if w := r.sampler.week.Load(); w != nil && needsFile {
 		r.gaps = slices.Concat(r.gaps, w.read(r.past, keys(), from))
 	}
-	inMemory := r.past.now/1000 - r.keep.age() - r.keep[len(r.keep)-1].step
-	r.gaps = append(slices.Clip(r.gaps), gap{To: min(r.past.since, inMemory)}, gap{r.past.until, inMemory})
+	began := r.sampler.firstSample()
+	inMemory := max(r.past.now/1000-r.keep.age()-r.keep[len(r.keep)-1].step, began)
+	inFile := r.past.since
+	if began < inFile+weekStep { // the file's first step may have begun before the node
+		inFile = max(inFile, began)
+	}
+	r.gaps = append(slices.Clip(r.gaps), gap{To: min(inFile, inMemory)}, gap{r.past.until, inMemory})
 	return r
+}
+
+// firstSample returns the Unix time since which the node has taken samples, or 0 if that is unknown.
+func (s *Sampler) firstSample() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.began
 }
 
 // oldestCoarse returns the earliest time that a window needs from the week's file, and false if no window needs the file.
@@ -140,15 +152,14 @@ func (w *week) readChunks(p *past, shard byte, byName map[string]*pastObject, fr
 		}
 		var deleted []*pastObject // summaries that follow a deletion in the same chunk are those of the new object
 		for len(chunk) > 0 {
-			var name, summaries []byte
-			name, chunk = cutField(chunk)
-			summaries, chunk = cutField(chunk)
+			var name, summaries, others []byte
+			name, summaries, others, chunk = cutObject(chunk)
 			switch object := byName[string(name)]; {
 			case object == nil || object.deleted:
 			case len(summaries) == 0:
 				deleted = append(deleted, object)
 			case end <= p.until:
-				decodeSummaries(summaries, end, func(s summary) { p.add(object, s) })
+				decodeSummaries(summaries, others, end, func(s summary) { p.add(object, s) })
 			}
 		}
 		for _, object := range deleted {
@@ -176,7 +187,7 @@ func (r *Reader) extend(f Metric, p *samples) {
 			r.replace(s, row.per, &p.Window, p.divisor)
 		}
 	}
-	if row.per == 0 && p.step > Interval {
+	if row.per == 0 && (p.step > Interval || r.WithPeaks) {
 		p.peaks, p.counter = r.peaks(s, f, p), !f.gauge()
 	}
 }
@@ -216,31 +227,49 @@ func (r *Reader) replace(s *series, f Metric, w *Window, values []int64) {
 	}
 }
 
-// peaks returns the peak of f in the step before each sample. For a sum of virtual hosts, the file has only the peak of each
-// one, and the highest of those is used.
+// peaks returns the peak of f in the step before each sample. The file has the peak of each minute, so a period of whole
+// minutes has the same peak however old it is.
 func (r *Reader) peaks(s *series, f Metric, p *samples) []int64 {
 	peaks := slices.Repeat([]int64{noPeak}, p.n)
 	note := func(one peak) {
 		i := p.indexAfter(one.at - 1)
-		if i < p.n && one.at > p.first()-p.step && (peaks[i] == noPeak || f.exceeds(one.value, peaks[i])) {
-			peaks[i] = one.value
+		if i < p.n && one.at > p.first()-p.step {
+			f.raise(peaks, i, one.value)
 		}
 	}
-	for _, one := range r.past.steps[f] {
-		note(one.peak)
+	fine, _ := NewWindow(r.keep[0].age, Interval, r.past.now)
+	if p.step >= peakSlot && r.past.until != 0 {
+		r.savedPeaks(s, f, &p.Window, note)
+		fine.n = int(min(max(fine.last-r.past.until, 0)/Interval+1, int64(fine.n)))
 	}
-	if sum := metricTable[f].sum; s.hasHistoryOf(sum...) {
-		fine, _ := NewWindow(r.keep[0].age, Interval, r.past.now)
-		peaksOf(f, fine, s.values(r.keep, sum, fine, r.past.now), func(one peak) {
-			if !r.gaps.cover(one.at) {
-				note(one)
-			}
-		})
-	}
-	for i, value := range p.values {
-		if f.gauge() && peaks[i] != noPeak && f.exceeds(value, peaks[i]) {
-			peaks[i] = value
-		}
-	}
+	s.peaksOf(r.keep, f, fine, r.past.now, r.gaps, note)
 	return peaks
+}
+
+// savedPeaks calls note with the peak of each minute that the file has around w. For a sum of virtual hosts, the file has only
+// the peaks of each one, and the sum at the end of each step.
+func (r *Reader) savedPeaks(s *series, f Metric, w *Window, note func(peak)) {
+	from := max(w.first()-min(w.step, weekAge), r.past.since) / weekStep * weekStep
+	ends := &Window{last: min(r.past.until, stepOf(w.last, weekStep)*weekStep), step: weekStep}
+	ends.n = int(max(ends.last-from, 0) / weekStep)
+	values := make([]int64, ends.n)
+	if f.gauge() && ends.n > 0 {
+		r.replace(s, f, ends, values)
+	}
+	missing := r.gaps.within(from, ends.last)
+	for i, last := range values {
+		peaks := minutes{last, last, last, last, last} // a step without a summary had no change
+		if changed := r.past.steps[f][ends.timeOf(i)]; changed != nil {
+			peaks = changed.peaks
+		}
+		if f.gauge() && !missing.cover(ends.timeOf(i)) {
+			f.raise(peaks[:], peakSlots-1, last)
+		}
+		for slot, value := range peaks {
+			end := ends.timeOf(i) - weekStep + int64(slot+1)*peakSlot
+			if !missing.cover(end-peakSlot+Interval) || !missing.cover(end) {
+				note(peak{end, value})
+			}
+		}
+	}
 }

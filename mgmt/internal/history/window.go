@@ -11,6 +11,7 @@ const maxSamples = 500
 type Window struct {
 	last, step int64 // Unix time; seconds
 	n          int
+	cut        int64 // the Unix time up to which the last step has samples, if that step has not ended; otherwise 0
 }
 
 // first returns the Unix time of the oldest sample.
@@ -40,6 +41,8 @@ type Windows struct {
 	Now                           int64 // Unix milliseconds; rates are computed up to this time
 	// Past lets readers use the week's file. That takes a scan for each object, which a long list cannot afford.
 	Past bool
+	// WithPeaks asks for peaks at any step, and for a gap before the first sample. A client that knows only RabbitMQ expects neither.
+	WithPeaks bool
 }
 
 // on returns w for an object on the given node, whose last report may be older than w.Now.
@@ -59,4 +62,25 @@ func NewWindow(age, step, now int64) (*Window, bool) {
 		unit = step
 	}
 	return &Window{last: now / 1000 / unit * unit, step: step, n: int(age/step) + 1}, true
+}
+
+// NextEnd returns the end of the step after the window's last one, in Unix milliseconds.
+func (w *Window) NextEnd() int64 { return (w.last + w.step) * 1000 }
+
+// EndAt moves a window so that it ends at until, or at now if that is earlier. Both are in Unix milliseconds. The last step
+// may then be one that has not ended.
+//
+// The node keeps peaks by the minute. So a window with longer steps can end at any whole minute, whatever its step is.
+func (w *Window) EndAt(until, now int64) {
+	if w.step%peakSlot != 0 || w.step > weekAge {
+		return
+	}
+	latest := now / 1000 / Interval * Interval
+	w.last = until / 1000 / peakSlot * peakSlot
+	if w.last > latest {
+		w.last -= (w.last - latest) / w.step * w.step
+	}
+	if w.last > latest {
+		w.cut = latest
+	}
 }

@@ -6,18 +6,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp/kb"
 )
 
-// dragOverChart drags the mouse over the right half of the first chart.
+// dragOverChart drags the mouse over the last four tenths of the first chart. A new node has samples only at that end.
 func (p *page) dragOverChart() {
 	p.t.Helper()
 	p.until("a chart", "document.querySelector('.u-over')")
 	var box struct{ X, Y, Width float64 }
 	p.eval("(e => (e.scrollIntoView({block: 'center'}), e.getBoundingClientRect().toJSON()))(document.querySelector('.u-over'))", &box)
 	for i, kind := range []input.DispatchMouseEventType{"mouseMoved", "mousePressed", "mouseMoved", "mouseMoved", "mouseReleased"} {
-		x := box.X + box.Width*[]float64{0.5, 0.5, 0.7, 0.9, 0.9}[i]
+		x := box.X + box.Width*[]float64{0.599, 0.599, 0.7, 0.999, 0.999}[i]
 		p.run(command(input.DispatchMouseEvent, input.DispatchMouseEventParams{Type: kind, X: x, Y: box.Y + 40, Button: "left", ClickCount: 1}))
 	}
 }
@@ -34,7 +35,7 @@ func TestCharts_TheAddressKeepsThePeriod(t *testing.T) {
 	p := n.asGuest()
 	p.visit("queues", "/", "orders")
 	p.press("8 d")
-	p.says("Each point is the peak of 25 min")
+	p.says("Each point is the peak of 24 min")
 	p.until("the range in the address", "location.hash.includes('range=8d')")
 	p.follow(address("queues", "/", "orders") + "?range=10m")
 	p.showsRange("10 min")
@@ -87,4 +88,51 @@ func TestCharts_MarkTheEventsOfTheirObject(t *testing.T) {
 	p.until("the purge", "/purged.*orders/i.test(document.querySelector('.chart-events[open]')?.innerText)")
 	p.fits("chart-events", "")
 	p.until("a link to the timeline", "document.querySelector('.chart-events a').hash.includes('queue=orders')")
+}
+
+// The browser turns a link into a period. The link is from the night in which summer time ends in Berlin.
+func TestCharts_ALinkHasTheSamePeriodAtEveryAge(t *testing.T) {
+	p := start(t).asGuest()
+	p.run(command(emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Europe/Berlin"}))
+	p.eval("(import(document.querySelector('link[href$=\"ui/period.js\"]').href).then(m => { window.period = m }), true)", new(bool))
+	p.until("the module", "window.period")
+	change := time.Date(2026, 10, 25, 1, 0, 0, 0, time.UTC)
+	for _, age := range []time.Duration{5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 7 * 24 * time.Hour} {
+		var got struct{ Age, Until int64 }
+		link := fmt.Sprintf("{from: '%d', to: '%d'}", change.UnixMilli()-47_000, change.UnixMilli()+61_000)
+		p.eval(fmt.Sprintf("period.fixedPeriod(%s, 8 * 86400, %d)", link, change.Add(age).Unix()), &got)
+		if got.Age != 180 || got.Until != change.UnixMilli()+120_000 {
+			t.Errorf("after %v the period is %+v", age, got)
+		}
+	}
+}
+
+func TestCharts_ShowABacklogBetweenTwoSamples(t *testing.T) {
+	n := start(t)
+	n.queue("orders")
+	began := time.Now().UnixMilli()
+	n.put("orders", 77, "order %d")
+	n.must(http.MethodDelete, "/queues/%2F/orders/contents", nil)
+	p := n.asGuest()
+	for _, back := range []int64{60_000, 3 * 3600_000} {
+		p.follow(address("queues", "/", "orders") + fmt.Sprint("?from=", began-back, "&to=", time.Now().UnixMilli()+5000))
+		p.until("the peak", `document.querySelector('[aria-label^="Queued messages: Ready max 77"]')`)
+	}
+	p.says("Each point is the peak of 1 min, sampled every 5 s") // the rates
+	p.says("Gaps: no data")
+	p.fits("chart-peak", "")
+}
+
+func TestCharts_KeepTheMarkOfACrashAmongManyPurges(t *testing.T) {
+	n := start(t)
+	n.queue("orders")
+	n.Shows("/api/timeline", "node.start")
+	n.Kill()
+	n.Restart()
+	for range 210 {
+		n.must(http.MethodDelete, "/queues/%2F/orders/contents", nil)
+	}
+	p := n.asGuest()
+	p.follow(address() + "?range=10m")
+	p.until("the marks beyond the newest 200", `/20[1-9] events marked, and there may be more/.test(document.querySelector('main').innerText)`)
 }

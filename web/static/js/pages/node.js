@@ -9,7 +9,6 @@ import { SmallTable } from '../ui/table.js';
 import { Chart } from '../ui/chart.js';
 import { useRange, RangePick } from '../ui/period.js';
 import { Churn } from '../ui/churn.js';
-import { reset } from '../ui/reset.js';
 import { useFindings, useNoMajority } from '../ui/findings.js';
 import { FindingNotes } from '../ui/finding-notes.js';
 import { NodeState, useAbsence } from '../ui/node-state.js';
@@ -79,7 +78,6 @@ function Actions({ node: n, range }) {
   const member = cluster?.clustered && cluster.nodes.find((m) => m.name === n?.name);
   return html`
     <${RangePick} range=${range} />
-    ${may.administer() && n && html`<button type="button" class="btn" onClick=${() => reset(at('reset', n.name), n.name)}>Reset statistics</button>`}
     ${may.administer() && member && html`<${NodeActions} node=${member} />`}`;
 }
 

@@ -123,7 +123,7 @@ const nodeColumns = [
   { id: 'uptime', label: 'Uptime', num: true, by: (n) => n.uptime, cell: (n) => duration(n.uptime) },
 ];
 
-const resetAll = html`<button type="button" class="btn quiet small" onClick=${() => reset('/reset', 'all nodes')}>Reset statistics</button>`;
+const resetAll = html`<button type="button" class="btn quiet small" onClick=${reset}>Reset statistics</button>`;
 
 function Nodes() {
   const poll = usePoll('/nodes');

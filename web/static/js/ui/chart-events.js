@@ -5,8 +5,10 @@ import { plural, time } from '../core/format.js';
 import { usePoll } from '../core/poll.js';
 import { href } from '../core/router.js';
 
-const mostEvents = 200; // for one page
+const mostEvents = 200; // for one request
 const mostListed = 8; // below one chart
+// These kinds get a request of their own, so that a flood of purges or findings does not push out the mark of a crash.
+const incidents = ['node', 'failover', 'alarm', 'cluster'];
 
 /** @typedef {{id: string, timestamp: number, severity: string, text: string, user?: string}} TimelineEvent */
 
@@ -29,10 +31,10 @@ export function useEvents(kind, segments, { age, step, until }) {
   const filter = filters[kind]?.(segments);
   const unit = Math.max(step, 60) * 1000; // rounding keeps the path the same from one rendering to the next
   const from = Math.floor(((until ?? Date.now()) - (age + step) * 1000) / unit) * unit;
-  const path = `/timeline${query({ ...filter, from, to: until, routine: 'false', limit: mostEvents })}`;
-  const { data } = usePoll(filter ? path : null);
-  const list = data?.events || [];
-  return { list, filter, partial: list.length >= mostEvents || data?.missing_nodes?.length > 0 };
+  const pathOf = (kinds) => filter && `/timeline${query({ ...filter, from, to: until, kind: kinds, routine: 'false', limit: mostEvents })}`;
+  const pages = [usePoll(pathOf(incidents.join()) || null).data, usePoll(pathOf(`-${incidents.join(',-')}`) || null).data];
+  const list = pages.flatMap((page) => page?.events || []).sort((a, b) => b.timestamp - a.timestamp);
+  return { list, filter, partial: pages.some((page) => page?.events.length >= mostEvents || page?.missing_nodes.length > 0) };
 }
 
 /** The name of the CSS variable with an event's colour. @param {TimelineEvent} event */

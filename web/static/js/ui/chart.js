@@ -24,7 +24,7 @@ import uPlot from '../../vendor/uplot.js';
 /**
  * Converts samples (newest first) to a map from time in seconds to value, oldest first. The value is null
  * where it is not known. A new leader counts from zero, so a rate across a gap or a change of leader is not known either.
- * Where a sample stands for a longer step, the value is the step's peak.
+ * Where the node knows the peak of a sample's step, the value is that peak.
  * @param {{details?: object, rates?: boolean}} series rates: the change per second instead of the samples
  * @param {LeaderChange[]} [changes]
  * @returns {Map<number, number|null>}
@@ -34,8 +34,7 @@ export function points({ details, rates }, changes = []) {
   const out = new Map();
   for (let i = samples.length - 1; i >= 0; i--) {
     const at = Math.round(samples[i].timestamp / 1000);
-    // Below the coarse step the node knows only some peaks of a rate, and mixing those with averages would draw a saw.
-    const peak = rates ? (stepOf(samples) >= sampleSteps.coarse ? samples[i].peak_rate : undefined) : samples[i].peak;
+    const peak = rates ? samples[i].peak_rate : samples[i].peak;
     if (peak !== undefined) out.set(at, peak);
     else if (samples[i].gap) out.set(at, null);
     else if (!rates) out.set(at, samples[i].sample);
@@ -49,22 +48,47 @@ export function points({ details, rates }, changes = []) {
   return out;
 }
 
-// stepOf returns the seconds between samples.
-const stepOf = (samples) => (samples?.length > 1 ? (samples[0].timestamp - samples[1].timestamp) / 1000 : 0);
+/**
+ * Keeps the points of a chosen period. A point stands for the step before it, so the point at the period's beginning belongs
+ * to the time before. It takes the value of its successor, so that the curve spans the period.
+ * @param {Map<number, number|null>} all @param {import('./period.js').Period} [period]
+ * @returns {Map<number, number|null>}
+ */
+export function within(all, period) {
+  if (!period?.until) return all;
+  const from = period.until / 1000 - period.age;
+  const inside = [...all].filter(([at]) => at > from);
+  return new Map(inside.length > 0 ? [[from, inside[0][1]], ...inside] : []);
+}
+
+/**
+ * Says how close the curves are to the true values.
+ * @param {Series[]} series @param {number} step in seconds @param {boolean} exact the node tracks the peaks between its samples
+ * @returns {string}
+ */
+function precision(series, step, exact) {
+  const lacksPeak = (s) => !s.gap && s.peak === undefined && s.peak_rate === undefined;
+  const length = duration(step * 1000);
+  const samples = series.flatMap((s) => s.details.samples?.slice(0, -1) || []);
+  if (samples.some(lacksPeak)) return step > sampleSteps.fine ? `Sampled: some points may miss the peak of their ${length}` : 'Sampled every 5 s';
+  if (step === sampleSteps.fine) return exact ? '' : 'Sampled every 5 s';
+  return `Each point is the peak of ${length}${exact ? '' : ', sampled every 5 s'}`;
+}
 
 // align puts all curves on one time axis, as uPlot requires. uPlot breaks a curve at null and
 // bridges undefined.
 function align(series, changes) {
-  const all = series.map((s) => points(s, changes));
+  const all = series.map((s) => within(points(s, changes), shown.range?.period));
   const moments = [...new Set(all.flatMap((m) => [...m.keys()]))].sort((a, b) => a - b);
   return [moments, ...all.map((m) => moments.map((t) => m.get(t)))];
 }
 
 /**
  * A chart.
- * @param {{id: string, title: string, series: Series[], format: (n: number) => string, empty?: string, changes?: LeaderChange[]}} props
+ * @param {{id: string, title: string, series: Series[], format: (n: number) => string, empty?: string,
+ *   changes?: LeaderChange[], exact?: boolean}} props exact: the node tracks the peaks between its samples
  */
-export function Chart({ id, title, series, format, empty = 'Nothing to draw yet', changes = [] }) {
+export function Chart({ id, title, series, format, empty = 'Nothing to draw yet', changes = [], exact = false }) {
   const present = series.filter((s) => s.details);
   const [hidden, setHidden] = usePref(`curves.${id}`, []);
   const [big, setBig] = usePref(`large.${id}`, false);
@@ -104,8 +128,7 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
   }, [data, hidden, range?.events.list[0]?.id, events.length]);
   const flip = (label) => setHidden(hidden.includes(label) ? hidden.filter((l) => l !== label) : [...hidden, label]);
   const broken = data.some((curve) => curve.includes(null));
-  const step = stepOf(present[0]?.details.samples);
-  const coarse = range && step >= sampleSteps.coarse;
+  const note = range && present.length > 0 && precision(present, range.period.step, exact);
   // The present value says nothing about a period in the past.
   const figure = (s, i) => (until ? extreme(s, data[i + 1], format) : format(value(s)));
   const words = present.map((s, i) => `${s.label} ${figure(s, i)}`).join(', ');
@@ -123,11 +146,11 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
         <button key=${s.label} type="button" aria-pressed=${String(!hidden.includes(s.label))} onClick=${() => flip(s.label)}>
           <i style=${{ '--swatch': `var(${paint(s, i)})` }}></i>${s.label} <b>${figure(s, i)}</b></button>`)}
       </div>
-      ${(broken || coarse || marked.length > 0) && html`
+      ${(broken || note || marked.length > 0) && html`
         <p class="chart-notes">
           ${marked.length > 0 && html`<span class="leader-change">${changesText(marked)}</span>`}
           ${broken && html`<span>Gaps: no data around a restart or failover, or before sampling began</span>`}
-          ${coarse && html`<span>Each point is the peak of ${duration(step * 1000)}</span>`}
+          ${note && html`<span>${note}</span>`}
         </p>`}
       ${events.length > 0 && html`<${EventList} events=${events} range=${range} from=${data[0][0] * 1000} />`}
     </figure>`;
@@ -152,11 +175,21 @@ function extreme({ low }, values, format) {
 
 const paint = (series, i) => `--chart-${series.colour || (i % 8) + 1}`;
 
+/**
+ * The points that have a gap on both sides. No line shows them, so they are drawn as dots.
+ * @param {{data: (number|null|undefined)[][]}} u the chart @param {number} curveIndex
+ * @returns {number[]} their indexes
+ */
+function lonePoints(u, curveIndex) {
+  const known = (i) => Number.isFinite(u.data[curveIndex][i]);
+  return [...u.data[0].keys()].filter((i) => known(i) && !known(i - 1) && !known(i + 1));
+}
+
 // curve returns a uPlot series. If there are only a few, the first is filled.
 function curve(series, i, few, hidden, token) {
   const stroke = token(paint(series, i));
   return {
-    label: series.label, show: !hidden.includes(series.label), stroke, width: 1.75, points: { show: false },
+    label: series.label, show: !hidden.includes(series.label), stroke, width: 1.75, points: { show: true, size: 5, fill: stroke, filter: lonePoints },
     fill: i === 0 && few ? `${stroke}14` : undefined,
   };
 }

@@ -13,8 +13,8 @@ const hour = 3600;
 const eightDays = 8 * 24 * hour;
 const mostSteps = 480; // the API allows 500
 
-/** The seconds between the node's samples: for ten minutes, for an hour, and for eight days. */
-export const sampleSteps = { fine: 5, minute: 60, coarse: 300 };
+/** The seconds between the node's samples in the last ten minutes, and between the peaks that it keeps for eight days. */
+export const sampleSteps = { fine: 5, minute: 60 };
 
 /** @type {[id: string, text: string, label: string, seconds: number][]} */
 const ranges = [
@@ -26,12 +26,8 @@ const ranges = [
   ['8d', '8 d', 'last eight days', eightDays],
 ];
 
-// stepFor returns the finest step that the node has for a period that began age seconds ago.
-function stepFor(age, length) {
-  if (age <= 600) return sampleSteps.fine;
-  if (age <= hour) return sampleSteps.minute;
-  return Math.ceil(length / mostSteps / sampleSteps.coarse) * sampleSteps.coarse;
-}
+/** The whole minutes that one point must stand for, in seconds. @param {number} length of the period, in seconds */
+const coarseStep = (length) => Math.ceil(length / mostSteps / sampleSteps.minute) * sampleSteps.minute;
 
 /**
  * @typedef {object} Period
@@ -41,19 +37,20 @@ function stepFor(age, length) {
  */
 
 /**
- * The part of the address's from and to for which there can be samples, widened to whole steps.
- * @param {Record<string,string>} query @param {number} reach in seconds
+ * The period of the address's from and to, widened to whole minutes, or to whole steps if it is long. Only the step
+ * depends on the period's age, so a link shows the same period and the same peaks for as long as the node has them.
+ * @param {Record<string,string>} query @param {number} reach in seconds @param {number} now in Unix seconds
  * @returns {Period|null}
  */
-function fixedPeriod(query, reach) {
-  const now = Date.now() / 1000;
-  const from = Math.max(Number(query.from) / 1000, now - reach);
-  const to = Math.min(query.to ? Number(query.to) / 1000 : now, now);
-  if (!query.from || !(from < to)) return null;
-  const step = stepFor(Math.min(Math.ceil(now - from), reach), to - from);
-  const end = Math.ceil(to / step) * step;
-  const whole = Math.floor(Math.min(end, now) / step) - Math.floor(from / step); // the node sends only whole steps
-  return { age: Math.max(whole, 3) * step, step, until: end * 1000 };
+export function fixedPeriod(query, reach, now) {
+  const { fine, minute } = sampleSteps;
+  const from = Math.floor(Math.max(Number(query.from) / 1000, now - reach) / minute) * minute;
+  const to = Math.min(query.to ? Number(query.to) / 1000 : now, from + reach);
+  if (!query.from || !(Math.max(Number(query.from) / 1000, now - reach) < Math.min(to, now))) return null;
+  const step = coarseStep(to - from);
+  const age = Math.ceil((to - from) / step) * step;
+  const isRecent = now - from < 570 && age <= 600; // with a margin for the time until the next request
+  return { age, step: isRecent ? fine : step, until: (from + age) * 1000 };
 }
 
 /** What the charts need to know about the current page. A page without a choice of period leaves it null. */
@@ -71,9 +68,9 @@ export function useRange(id) {
   const offered = ranges.filter((r) => r[3] <= reach);
   const wanted = ranges.find((r) => r[0] === query.range) || ranges.find((r) => r[0] === usual) || ranges[0];
   const [name, , , seconds] = offered.includes(wanted) ? wanted : offered.at(-1);
-  const fixed = fixedPeriod(query, reach);
+  const fixed = fixedPeriod(query, reach, Date.now() / 1000);
   /** @type {Period} */
-  const period = fixed || { age: seconds, step: stepFor(seconds, seconds) };
+  const period = fixed || { age: seconds, step: seconds <= 600 ? sampleSteps.fine : coarseStep(seconds) };
   const events = useEvents(id, segments, period);
   const range = {
     chosen: fixed ? null : name,
@@ -87,7 +84,7 @@ export function useRange(id) {
     choose: (from, to) => go(href(segments, { ...query, range: '', from: Math.round(from), to: Math.round(to) })),
     params: (...kinds) => ({
       ...Object.fromEntries(kinds.flatMap((k) => [[`${k}_age`, period.age], [`${k}_incr`, period.step]])),
-      ...(period.until && { samples_until: period.until }),
+      samples_until: period.until ?? 'now',
     }),
   };
   shown.range = range;
@@ -137,7 +134,9 @@ function PeriodDialog({ range, done }) {
   const [begins, ends] = bounds(range.period);
   const [from, setFrom] = useState(localText(Math.max(begins, oldest)));
   const [to, setTo] = useState(localText(Math.min(ends, Date.now())));
-  const [first, last] = [new Date(from).getTime(), new Date(to).getTime()];
+  // When summer time ends, a text stands for two moments. A field that was not edited keeps its moment.
+  const momentOf = (text, was) => (text === localText(was) ? was - (was % 60_000) : new Date(text).getTime());
+  const [first, last] = [momentOf(from, Math.max(begins, oldest)), momentOf(to, Math.min(ends, Date.now()))];
   const fault = last <= first ? 'The end must be after the beginning.' : undefined;
   const limits = { type: 'datetime-local', required: true, min: localText(oldest), max: localText(Date.now()) };
   const send = async () => {

@@ -44,7 +44,10 @@ export function QueuedChart({ object, id }) {
   const series = lengths.filter(([k, , , optional]) => !optional || t[`${k}_details`])
     .map(([k, label, colour]) => ({ label, colour, details: (t.last_known || t)[`${k}_details`], now: t.last_known ? null : t[k] }));
   const empty = lacksLeader(t) ? whileDown : 'No queue has been used yet';
-  return html`<${Chart} id=${`${id}.queued`} title="Queued messages" series=${series} format=${short} changes=${t.leader_changes} empty=${empty} />`;
+  const exact = id === 'queue' && t.type !== 'stream' && !t.messages_delayed_details && !t.messages_prepared_details;
+  return html`
+    <${Chart} id=${`${id}.queued`} title="Queued messages" series=${series} format=${short} changes=${t.leader_changes}
+      empty=${empty} exact=${exact} />`;
 }
 
 /** @param {{stats: object, id: string, queue?: object}} props queue is set if the statistics are those of a queue */

@@ -1,11 +1,11 @@
-/** Resets the statistics of one node or of all. */
+/** Resets the statistics. Every node keeps the charts of the whole cluster, so a reset of one node would mislead. */
 import { del } from '../core/deletion.js';
 import { refresh } from '../core/poll.js';
 import { confirm } from './dialog.js';
 
-/** Asks for confirmation, then resets. @param {string} path the reset endpoint @param {string} what the nodes, as shown to the user */
-export const reset = (path, what) => confirm({
-  title: `Reset the statistics of ${what}?`, action: 'Reset statistics',
+/** Asks for confirmation, then resets the statistics of all nodes. @returns {Promise<*>} */
+export const reset = () => confirm({
+  title: 'Reset the statistics of all nodes?', action: 'Reset statistics',
   text: 'Messages are not affected. Rates and charts start afresh.', lost: ['the history of the charts'],
-  run: () => del(path), next: refresh,
+  run: () => del('/reset'), next: refresh,
 });
