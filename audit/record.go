@@ -13,7 +13,8 @@ type Record struct {
 
 	Action, Outcome, User, Peer, Via, Vhost, Object, Detail, Reason string
 
-	// Only the records of Trail.Observe have these. Data is for the caller to define.
+	// Only the records of Trail.Observe have a node and a severity. Their Data is for the caller to define. The Data of any
+	// other record has its Facts.
 	Node, Severity, Data string
 }
 
@@ -23,7 +24,7 @@ const observed = "observed"
 // textKeys lists the log attributes that fill Record.texts, in the same order.
 var textKeys = [...]string{"action", "outcome", "user", "peer", "via", "vhost", "object", "detail", "reason", "node", "severity", "data"}
 
-// observedTexts is how many of the texts, at the end, only an observation has.
+// observedTexts is how many of the texts, at the end, only an observation or a record with facts has.
 const observedTexts = 3
 
 func (r *Record) texts() [len(textKeys)]*string {
@@ -84,7 +85,7 @@ func key(id uint64) []byte { return binary.BigEndian.AppendUint64(nil, id) }
 func (r *Record) encode() []byte {
 	all, size := r.texts(), 1+8
 	texts := all[:]
-	if r.Outcome != observed {
+	if r.Outcome != observed && r.Data == "" {
 		texts = texts[:len(texts)-observedTexts]
 	}
 	for _, text := range texts {

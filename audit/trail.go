@@ -61,8 +61,9 @@ func (t *Trail) WithAttrs([]slog.Attr) slog.Handler { return t }
 func (t *Trail) WithGroup(string) slog.Handler { return t }
 
 // Handle adds a record. It never waits for the disk.
-func (t *Trail) Handle(_ context.Context, line slog.Record) error {
+func (t *Trail) Handle(ctx context.Context, line slog.Record) error {
 	r := recordOf(&line)
+	r.Data = factsIn(ctx)
 	t.add(&r)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"amqpd/amqp"
+	"amqpd/audit"
 	"amqpd/broker/internal/browse"
 	"amqpd/broker/internal/peer"
 	"amqpd/cluster/meta"
@@ -110,7 +111,7 @@ func (a *Agent) act(name string, action MessageAction, positions []uint64, numbe
 		if len(done) > 0 {
 			a.b.Audit(AuditEvent{
 				Actor: t.who, Action: "message." + string(action), Vhost: q.vhost.name, Object: name,
-				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done),
+				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done), Facts: audit.Facts{Messages: new(int64(len(done)))},
 			})
 		}
 		return q.awaitOperation(t)

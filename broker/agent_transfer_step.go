@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/audit"
 	"amqpd/broker/internal/backup"
 	"amqpd/broker/internal/seqrange"
 	"amqpd/store"
@@ -16,7 +17,7 @@ import (
 // run is the transfer's goroutine. It moves messages in steps until the transfer ends.
 func (x *transfer) run() {
 	about := x.request.describe(x.view.ID)
-	x.audit("transfer.begin", about, "")
+	x.audit("transfer.begin", about, "", nil)
 	x.reported = TransferRunning
 	x.notify("created")
 	for x.await() {
@@ -29,15 +30,16 @@ func (x *transfer) run() {
 		refused = v.Error
 	}
 	about += fmt.Sprintf(" state=%s moved=%d failed=%d examined=%d", v.State, v.Moved, v.Failed, v.Examined)
-	x.audit("transfer.end", about, refused)
+	x.audit("transfer.end", about, refused, new(int64(v.Moved)))
 	x.table.ended(x)
 	x.notify("changed")
 }
 
 // audit writes an audit entry for the transfer.
-func (x *transfer) audit(action, about, refused string) {
+func (x *transfer) audit(action, about, refused string, moved *int64) {
 	x.agent.b.Audit(AuditEvent{
 		Actor: x.agent.who, Action: action, Vhost: x.agent.vhost.name, Object: x.request.Queue, Detail: about, Refused: refused,
+		Facts: audit.Facts{Transfer: string(x.request.Action), Messages: moved},
 	})
 }
 

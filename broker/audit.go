@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/audit"
 	"amqpd/broker/auth"
 	"amqpd/broker/internal/defs"
 	"amqpd/cluster/meta"
@@ -22,6 +24,11 @@ type Actor struct {
 	// Operator marks a local administrator. User is then a system user name, and permissions are not
 	// checked.
 	Operator bool
+	// Operation is what the action is one step of, if anything.
+	Operation Operation
+	// Destroys is the number of messages that the requester has counted in a virtual host that it deletes. The broker itself
+	// knows only those of its own node.
+	Destroys *int64
 
 	caller *Caller // see For
 }
@@ -39,6 +46,7 @@ type AuditEvent struct {
 	Object  string // name of the affected object
 	Detail  string // further information
 	Refused string // reason for a refusal, or "" on success
+	Facts   audit.Facts
 }
 
 // auditDetail limits the detail and the reason of an entry, in bytes, because a policy may be large.
@@ -54,8 +62,12 @@ func (b *Broker) audit(level slog.Level, e AuditEvent) {
 	if e.Refused != "" {
 		outcome = "refused"
 	}
+	if level >= slog.LevelInfo && e.Refused == "" {
+		b.auditOperation(e.Actor)
+		e.Facts.Operation = e.Actor.Operation.Kind
+	}
 	name := func(key, text string) slog.Attr { return slog.String(key, amqp.Cut(text, policy.MaxName)) }
-	b.initial.Audit.LogAttrs(context.Background(), level, "audit",
+	b.initial.Audit.LogAttrs(audit.WithFacts(context.Background(), &e.Facts), level, "audit",
 		slog.String("action", e.Action), slog.String("outcome", outcome),
 		name("user", e.Actor.User), name("peer", e.Actor.Peer), name("via", e.Actor.Via), name("vhost", e.Vhost), name("object", e.Object),
 		slog.String("detail", amqp.Cut(e.Detail, auditDetail)), slog.String("reason", amqp.Cut(e.Refused, auditDetail)))
@@ -63,13 +75,13 @@ func (b *Broker) audit(level slog.Level, e AuditEvent) {
 
 // auditChange logs a change of definitions that was applied. Changes to transient objects are logged
 // at debug level, because clients create and delete reply queues by the thousand. names is a view that
-// has the nodes that c refers to.
-func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *meta.Result) {
+// has the nodes that c refers to. The queues in todo must still have their messages.
+func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *meta.Result, todo *followUp) {
 	switch c.(type) {
-	case meta.DeleteQueues, meta.EndQueues:
+	case meta.DeleteQueue, meta.DeleteQueues, meta.EndQueues:
+		lost := todo.lostMessages()
 		for _, q := range r.Removed.Queues {
-			one := meta.Result{Removed: meta.Objects{Queues: []*meta.Queue{q}}}
-			b.auditChange(who, meta.DeleteQueue{Vhost: q.Vhost, Name: q.Name}, names, &one)
+			b.auditDeletion(who, q, lost)
 		}
 		return
 	}
@@ -91,7 +103,39 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 		if who == nodeActor && d.Vhost == "" && (meta.IsFindingRecord(d.Object) || strings.HasPrefix(d.Object, meta.ImportRecordPrefix)) { // a mute and a hold have entries of their own
 			continue
 		}
-		b.audit(level, AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail})
+		e := AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail, Facts: defs.FactsOf(c)}
+		if _, deletes := c.(meta.DeleteVhost); deletes {
+			e.Facts.Messages = who.Destroys
+		}
+		b.audit(level, e)
+	}
+}
+
+// lostMessages counts the messages that end with the queues that a change has deleted on this node, by queue ID.
+func (todo *followUp) lostMessages() map[uint64]int64 {
+	lost := map[uint64]int64{}
+	var counts QueueCounts
+	for _, q := range slices.Concat(todo.queues, todo.retired) {
+		q.mu.Lock()
+		q.countsLocked(&counts)
+		q.mu.Unlock()
+		lost[q.id] = int64(counts.Messages() - counts.Letters) // a retired queue still delivers its dead letters
+	}
+	return lost
+}
+
+// auditDeletion records the deletion of a queue, at debug level if the queue is transient.
+func (b *Broker) auditDeletion(who Actor, q *meta.Queue, lost map[uint64]int64) {
+	level := slog.LevelDebug
+	if q.Durable {
+		level = slog.LevelInfo
+	}
+	e := AuditEvent{Actor: who, Action: "queue.delete", Vhost: q.Vhost, Object: q.Name}
+	if n, isCounted := lost[q.ID]; isCounted {
+		e.Facts.Messages = &n
+	}
+	if b.initial.Audit.Enabled(context.Background(), level) {
+		b.audit(level, e)
 	}
 }
 
@@ -122,26 +166,28 @@ func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
 	}
 	b.audit(level, AuditEvent{
 		Actor: who, Action: "queue.purge", Vhost: q.vhost.name, Object: q.name, Detail: fmt.Sprintf("messages=%d", n),
+		Facts: audit.Facts{Messages: new(int64(n))},
 	})
 }
 
 // operatorCommand is the command, such as amqpd consume, for which a connection acts without a login.
 type operatorCommand struct {
 	who  Actor
-	last AuditEvent // the connection's last entry, which is not repeated
+	last [3]string // the action, object and detail of the connection's last entry, which is not repeated
 }
 
 // auditCommand records that an operator's command begins to use a queue or an exchange. It does nothing for other connections.
-func (c *conn) auditCommand(action, object, detail string) {
+func (c *conn) auditCommand(action, object, detail string, facts audit.Facts) {
 	command := c.login.command
-	if command == nil {
-		return
+	if entry := [3]string{action, object, detail}; command != nil && entry != command.last {
+		command.last = entry
+		c.b.Audit(AuditEvent{Actor: command.who, Action: action, Vhost: c.vhost.name, Object: object, Detail: detail, Facts: facts})
 	}
-	event := AuditEvent{Actor: command.who, Action: action, Vhost: c.vhost.name, Object: object, Detail: detail}
-	if event != command.last {
-		command.last = event
-		c.b.Audit(event)
-	}
+}
+
+// auditConsume is auditCommand for a consumer or a basic.get.
+func (c *conn) auditConsume(queue string) {
+	c.auditCommand("message.consume", queue, "", audit.Facts{})
 }
 
 // auditPublish is auditCommand for a publish. It is called when a route is resolved, and not for each message.
@@ -149,9 +195,9 @@ func (c *conn) auditPublish(p *amqp.Publish) {
 	switch {
 	case c.login.command == nil:
 	case len(p.Exchange) == 0:
-		c.auditCommand("message.publish", string(p.RoutingKey), "to=queue")
+		c.auditCommand("message.publish", string(p.RoutingKey), "to=queue", audit.Facts{Target: "queue"})
 	default:
-		c.auditCommand("message.publish", string(p.Exchange), "to=exchange")
+		c.auditCommand("message.publish", string(p.Exchange), "to=exchange", audit.Facts{Target: "exchange"})
 	}
 }
 

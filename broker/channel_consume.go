@@ -69,7 +69,7 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 	}
 	if err = ch.consumeNamed(m, name); err == nil && ch.hasConsumer(m.ConsumerTag) {
 		ch.consumerCreated(m, name)
-		ch.c.auditCommand("message.consume", name, "")
+		ch.c.auditConsume(name)
 	}
 	return err
 }
@@ -244,7 +244,7 @@ func (ch *channel) basicGet(m *amqp.BasicGet) error {
 	if err != nil {
 		return err
 	}
-	ch.c.auditCommand("message.consume", name, "")
+	ch.c.auditConsume(name)
 	ch.c.targets.Use(r.id, false, ch.c.queueExists)
 	q := ch.find(r)
 	if err := ch.c.checkAutoAck(m.NoAck); err != nil {

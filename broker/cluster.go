@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"amqpd/audit"
 	"amqpd/broker/internal/confirm"
 	"amqpd/broker/internal/defs"
 	"amqpd/broker/internal/diskuse"
@@ -343,7 +344,7 @@ func (b *Broker) bootstrap(own *meta.State, w io.Writer) error {
 		if err != nil {
 			return fmt.Errorf("first start: %w", err)
 		}
-		b.auditChange(firstStartActor, c, own.View(), &result)
+		b.auditChange(firstStartActor, c, own.View(), &result, &followUp{})
 		b.logFirstStart(own.View())
 	}
 	return defs.WriteSnapshot(w, own.View())
@@ -542,7 +543,9 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 		return
 	}
 	if f.Event != "" {
-		b.Audit(AuditEvent{Actor: nodeActor, Action: "failover." + f.Event, Object: b.node.NameOf(f.Node), Detail: f.Detail()})
+		b.Audit(AuditEvent{
+			Actor: nodeActor, Action: "failover." + f.Event, Object: b.node.NameOf(f.Node), Detail: f.Detail(), Facts: audit.Facts{Queues: f.Queues},
+		})
 	}
 	node, moved, waiting, back := slog.String("node", b.node.NameOf(f.Node)), f.Moved, f.Unavailable, f.Recovered
 	if moved > 0 {

@@ -27,6 +27,8 @@ type definitions struct {
 	lsn atomic.Uint64
 	// declared is used only in a cluster.
 	declared peer.DeclaredAt
+	// operations has its own lock.
+	operations operationsSeen
 }
 
 // followUp is the work that a change leaves for finish: emptying queues, replaying histories and
@@ -148,7 +150,7 @@ func (a localAgreement) propose(p proposal) (todo followUp, err error) {
 	}
 	a.b.definitions.Unlock()
 	if err == nil {
-		a.b.auditChange(p.who, p.command, a.b.state.View(), &result)
+		a.b.auditChange(p.who, p.command, a.b.state.View(), &result, &todo)
 	}
 	return todo, err
 }

@@ -122,7 +122,7 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	if p := a.answer(&e, todo, err); p == nil {
 		a.finishInBackground(todo)
 	} else if err == nil {
-		b.auditChange(p.who, p.command, before, &result)
+		b.auditChange(p.who, p.command, before, &result, &todo)
 		b.changeEvents(p.who, p.command, before, &result)
 	}
 	return err

@@ -315,6 +315,9 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	t := b.acquire()
 	defer b.release(t)
 	t.who = who
+	if who.Operation.Kind == "" && who != nodeActor {
+		t.who.Operation.Kind = "import"
+	}
 	commands, err := b.readDefinitions(r, o, b.log, nil)
 	if err != nil {
 		return err

@@ -2,17 +2,37 @@ package mgmt
 
 import (
 	"net/http"
+	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
 	"amqpd/audit"
 	"amqpd/broker"
+	"amqpd/internal/nodeclient"
 )
 
 // audited writes an audit record of an action by the caller. Changes to definitions and queues need no
 // call: the broker audits them itself.
 func (c *call) audited(action, vhost, object, detail string) {
 	c.s.broker.Audit(broker.AuditEvent{Actor: c.actor(), Action: action, Vhost: vhost, Object: object, Detail: detail})
+}
+
+// operationKinds lists the commands that send nodeclient.OperationHeader.
+var operationKinds = []string{"apply", "restore", "migrate", "promote", "switch", "recover"}
+
+// operation returns the run of a command that the request belongs to, if the request names one.
+func (c *call) operation() broker.Operation {
+	text := c.r.Header.Get(nodeclient.OperationHeader)
+	if text == "" || len(text) > 4096 {
+		return broker.Operation{}
+	}
+	fields, _ := url.ParseQuery(text) // a malformed part is left out
+	o := broker.Operation{Kind: fields.Get("kind"), Name: fields.Get("name"), ID: fields.Get("id")}
+	if o.ID == "" || !slices.Contains(operationKinds, o.Kind) {
+		return broker.Operation{}
+	}
+	return o
 }
 
 // auditDenial records that an authenticated user was denied a change or an export. Read-only requests

@@ -44,9 +44,9 @@ func (c *call) requester() broker.Actor { return c.actor().For(c.caller) }
 // actor returns the caller as it appears in the audit log.
 func (c *call) actor() broker.Actor {
 	if o := c.operator(); o != nil {
-		return broker.Actor{User: c.user.Name, Peer: o.peer, Via: "socket", Operator: c.isOperator}
+		return broker.Actor{User: c.user.Name, Peer: o.peer, Via: "socket", Operator: c.isOperator, Operation: c.operation()}
 	}
-	return broker.Actor{User: c.user.Name, Peer: c.r.RemoteAddr, Via: "http", Operator: c.isOperator}
+	return broker.Actor{User: c.user.Name, Peer: c.r.RemoteAddr, Via: "http", Operator: c.isOperator, Operation: c.operation()}
 }
 
 // loopback is the address used for the operator.

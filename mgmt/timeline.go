@@ -31,7 +31,8 @@ var timelineInputs = []input{
 	{name: "from", kind: "string", doc: "Start of the period, in RFC 3339 or Unix milliseconds"},
 	{name: "to", kind: "string", doc: "End of the period (exclusive), in the same format"},
 	{name: "vhost", kind: "string", doc: "Only events in this virtual host"},
-	{name: "queue", kind: "string", doc: "Only events of this queue, its bindings, and policies that were set with a matching pattern"},
+	{name: "scope", kind: "string", doc: "Only events in this virtual host, and those that belong to none, such as crashes"},
+	{name: "queue", kind: "string", doc: "Only events of this queue, its bindings, its failovers, and policies that were set with a matching pattern"},
 	{name: "exchange", kind: "string", doc: "Only events of this exchange and its bindings"},
 	{name: "node", kind: "string", doc: "Only events about this node"},
 	{name: "kind", kind: "string", doc: "Comma-separated kinds such as queue.purge, or first words such as alarm; a leading - excludes"},
@@ -151,6 +152,7 @@ func (s *Server) fetchPart(r *http.Request) (part timeline.Part) {
 // timelineQuery parses the query parameters.
 func (c *call) timelineQuery() (*timeline.Query, error) {
 	q := &timeline.Query{To: math.MaxInt64, Vhost: c.query("vhost"), Queue: c.query("queue"), Exchange: c.query("exchange"), Node: c.query("node")}
+	q.Scope = c.query("scope")
 	q.Kinds = strings.FieldsFunc(c.query("kind"), func(r rune) bool { return r == ',' || r == ' ' })
 	switch routine := c.query("routine"); routine {
 	case "", "true":

@@ -184,7 +184,12 @@ func deleteVhost(c *call) error {
 	if _, err := c.vhost(); err != nil {
 		return err
 	}
-	err := c.apply(meta.DeleteVhost{Name: c.path("vhost")})
+	who := c.requester()
+	c.s.nodes.Look(0)
+	if totals, isKnown := c.s.nodes.VhostActivity(c.path("vhost")); isKnown {
+		who.Destroys = new(totals.Messages())
+	}
+	err := c.s.broker.ApplyFor(who, meta.DeleteVhost{Name: c.path("vhost")})
 	if errors.Is(err, meta.ErrReserved) {
 		return &apiError{http.StatusPreconditionFailed, "precondition_failed", str(err.Error())}
 	}

@@ -74,6 +74,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if err != nil {
 		return usageError("%s: %v", args[0], err)
 	}
+	c.node.BeginOperation("apply", request.Name)
 	request.Prune, request.Check = o.prune, o.check
 	scope := "virtual hosts of the file"
 	if names := request.Vhosts(); len(names) == 1 {

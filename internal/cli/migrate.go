@@ -79,6 +79,7 @@ func migrateCommand() *cobra.Command {
 		}
 		defer c.startTimeout()()
 		c.work.Banner("This node belongs to the cluster %s. All virtual hosts are moved.", c.node.ClusterName(c.work.Ctx))
+		c.node.BeginOperation("migrate", "")
 		messages, err := migration.Migrate(&c.work, o)
 		result := object{"messages": messages, "dry_run": o.DryRun}
 		switch {

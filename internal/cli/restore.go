@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -136,6 +137,7 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 	if !o.yes {
 		o.Agree = c.confirmPurges
 	}
+	c.node.BeginOperation("restore", filepath.Base(o.Path))
 	began := time.Now()
 	r, err := restore.Restore(&c.work, o.Options)
 	if err != nil {

@@ -67,6 +67,7 @@ func (c *call) connectToNewSite(dir string, discard bool) (site *newSite, stop f
 	if err != nil {
 		return nil, nil, err
 	}
+	c.node.BeginOperation(c.cmd.Name(), "")
 	run := &operation.Run{Ctx: c.ctx, Node: c.node, Out: c.errOut, Err: c.errOut, NoBanners: true}
 	stopSignals := run.EndOnSignal()
 	stop = func() {

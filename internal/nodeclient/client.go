@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"io"
 	"net"
@@ -28,6 +29,7 @@ type Client struct {
 	TLSFiles url.Values
 
 	http           http.Client
+	operation      string      // see BeginOperation
 	sawNodeHeaders atomic.Bool // see isNodeSuccess
 }
 
@@ -64,6 +66,15 @@ func Path(parts ...string) string {
 	return b.String()
 }
 
+// OperationHeader names the run of a command that a request belongs to, as a query string with kind, name and id.
+const OperationHeader = "Amqpd-Operation"
+
+// BeginOperation says that the following requests belong to one run of a command, which the timeline shows as one event.
+// name is what the command works from, such as an archive. No request may be under way.
+func (n *Client) BeginOperation(kind, name string) {
+	n.operation = url.Values{"kind": {kind}, "name": {name}, "id": {rand.Text()}}.Encode()
+}
+
 // Do sends a request. body is encoded as JSON unless it is an io.Reader. The response is copied to answer
 // if that is an io.Writer, and otherwise decoded into answer, unless that is nil.
 func (n *Client) Do(ctx context.Context, method, path string, body, answer any) error {
@@ -90,6 +101,9 @@ func (n *Client) Send(ctx context.Context, method, path string, header http.Head
 	}
 	r.Header = header
 	r.Header.Set("Content-Type", "application/json")
+	if n.operation != "" {
+		r.Header.Set(OperationHeader, n.operation)
+	}
 	got, err := n.exchange(r)
 	if err != nil {
 		return err

@@ -1,11 +1,14 @@
 package defs
 
 import (
+	"encoding/json"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
 
 	"amqpd/amqp"
+	"amqpd/audit"
 	"amqpd/cluster/meta"
 	"amqpd/policy"
 )
@@ -57,6 +60,30 @@ func Describe(c meta.Command, view *meta.View) meta.Description {
 	}
 	return d
 }
+
+// FactsOf returns the fields of a command that the timeline reads.
+func FactsOf(c meta.Command) (f audit.Facts) {
+	var binding *meta.Binding
+	switch c := c.(type) {
+	case meta.PutPolicy:
+		definition, _ := json.Marshal(c.Policy.Definition) // it came as JSON
+		f.Pattern, f.ApplyTo, f.Priority = c.Policy.Pattern, c.Policy.ApplyTo, fmt.Sprint(c.Policy.Priority)
+		f.Definition = amqp.Cut(string(definition), longestDefinition)
+	case meta.Bind:
+		binding = &c.Binding
+	case meta.BindLongKey:
+		binding = &c.Binding
+	case meta.Unbind:
+		binding = &c.Binding
+	}
+	if binding != nil && binding.DestinationType == "queue" {
+		f.Queue = binding.Destination
+	}
+	return f
+}
+
+// longestDefinition limits the text of a policy's definition in the audit trail, in bytes.
+const longestDefinition = 1024
 
 // AuditLevel returns info for a persistent change and debug for a change to transient objects only.
 // changed is false if the command had no effect.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/audit"
 	"amqpd/cluster/meta"
 )
 
@@ -15,6 +16,8 @@ type Failover struct {
 	Event string // "down", "up" or "restarted"; "" if nothing has changed
 
 	Moved, Unavailable, Recovered, Deleted int // numbers of queues
+	// Queues names the first mostNamed of the queues that have moved, or become unavailable or available.
+	Queues []audit.QueueFate
 
 	leaders map[string]int // of the moved queues, by node name
 }
@@ -42,12 +45,15 @@ func FailoverOf(c meta.Command, before, after *meta.View, r *meta.Result) (f Fai
 		case !known || was.Leader == p.Leader:
 		case p.Leader == 0:
 			f.Unavailable++
+			f.name(after, p.Queue, audit.Unavailable, "")
 		case was.Leader == 0:
 			f.Recovered++
+			f.name(after, p.Queue, audit.Recovered, "")
 		default:
 			f.Moved++
 			if n, exists := after.NodeNumbered(p.Leader); exists {
 				f.leaders[n.Name]++
+				f.name(after, p.Queue, audit.Moved, n.Name)
 			}
 		}
 	}
@@ -81,4 +87,14 @@ func (f *Failover) Detail() string {
 	add(f.Recovered, "became available again")
 	add(f.Deleted, "ended, being non-durable")
 	return strings.Join(parts, "; ")
+}
+
+// mostNamed limits Failover.Queues, because every node stores the names in its audit trail.
+const mostNamed = 5000
+
+func (f *Failover) name(view *meta.View, id uint64, fate, to string) {
+	q, exists := view.QueueByID(id)
+	if exists && len(f.Queues) < mostNamed {
+		f.Queues = append(f.Queues, audit.QueueFate{Vhost: q.Vhost, Name: q.Name, Fate: fate, To: to})
+	}
 }

@@ -1,13 +1,13 @@
 package timeline
 
 import (
-	"strconv"
 	"strings"
 
 	"amqpd/audit"
 )
 
-// The functions in this file run for every record of a period, so they decode nothing.
+// The functions in this file run for every record of a period, so they decode the facts of a record only
+// if its action needs that.
 
 // noun returns the first word of an action or a kind.
 func noun(action string) string {
@@ -29,7 +29,7 @@ func isRefusal(r *audit.Record) bool {
 
 // isBulkDeletion reports whether a record is the beginning or the end of a transfer that deletes the matches.
 func isBulkDeletion(r *audit.Record) bool {
-	return noun(r.Action) == "transfer" && field(r.Detail, "action") == "delete"
+	return noun(r.Action) == "transfer" && r.Facts().Transfer == "delete"
 }
 
 // isByHand reports whether a person or a script has acted, as opposed to an application or the node.
@@ -43,6 +43,8 @@ func kindOf(r *audit.Record) string {
 		return "alarm.disk"
 	case isRefusal(r):
 		return "refused." + noun(r.Action)
+	case forgetsStandby(r):
+		return "standby.forget"
 	}
 	return r.Action
 }
@@ -54,7 +56,7 @@ func objectType(r *audit.Record) string {
 	}
 	switch first := noun(r.Action); first {
 	case "message":
-		if r.Detail == "to=exchange" {
+		if r.Facts().Target == "exchange" {
 			return "exchange"
 		}
 		return "queue"
@@ -81,15 +83,55 @@ func nodeOf(r *audit.Record) string {
 	return r.Node
 }
 
+// losesMessages reports whether a record is a purge or a deletion that has met messages.
+func losesMessages(r *audit.Record) bool {
+	if !destructive[r.Action] {
+		return false
+	}
+	n := r.Facts().Messages
+	return n != nil && *n > 0
+}
+
+// The broker keeps its own records as parameters, such as those of an import or of a standby.
+const (
+	internalPrefix  = "internal_"
+	standbyPrefix   = "internal_imported_standby_"
+	ownershipDetail = "component=internal_checked"
+)
+
+func forgetsStandby(r *audit.Record) bool {
+	return r.Action == "global-parameter.delete" && strings.HasPrefix(r.Object, standbyPrefix)
+}
+
+// isBookkeeping reports whether a record is about a parameter that the broker and its commands keep for themselves.
+// Such a record means nothing to a user, and stays in the audit trail.
+func isBookkeeping(r *audit.Record) bool {
+	switch noun(r.Action) {
+	case "global-parameter":
+		return strings.HasPrefix(r.Object, internalPrefix) && r.Object != "internal_cluster_id" && !forgetsStandby(r)
+	case "parameter":
+		return r.Detail == ownershipDetail
+	}
+	return false
+}
+
+// isStep reports whether a record is one step of an operation, such as a restore, that has a record of its own. A deletion
+// or a purge is an event even then.
+func isStep(r *audit.Record) bool {
+	return r.Data != "" && !isFinding(r) && !destructive[r.Action] && r.Facts().Operation != ""
+}
+
 // isRoutine reports whether a healthy cluster has such records all the time.
 func isRoutine(r *audit.Record) bool {
 	switch {
 	case isFinding(r):
 		return r.Severity == info && r.Action != findingPrefix+"losing" // a limit that drops messages may be a mistake
 	case isFailover(r):
-		return r.Action != "failover.down" && r.Detail == "" // the node's own record of its start says more
+		return r.Action == "failover.restarted" && r.Detail == "" // the node's own record of its start says more
 	case r.Outcome == "refused":
 		return isRefusal(r)
+	case losesMessages(r):
+		return false
 	case r.Via == "node":
 		return true
 	case isBulkDeletion(r): // after a crash, its beginning is its only record
@@ -99,28 +141,8 @@ func isRoutine(r *audit.Record) bool {
 	case "login", "logout", "queue.put", "exchange.put", "binding.put", "message.publish", "message.consume", "trace.start",
 		"definitions.export", "backup", "backup.increment", "transfer.begin":
 		return true
-	case "queue.delete", "exchange.delete", "binding.delete":
+	case "queue.delete", "queue.purge", "exchange.delete", "binding.delete":
 		return !isByHand(r)
-	case "queue.purge":
-		return !isByHand(r) && r.Detail == "messages=0"
 	}
 	return false
-}
-
-// field returns the value of a key in the detail of a record, which consists of pairs such as key=7 and key="a b".
-func field(detail, key string) string {
-	for detail != "" {
-		name, rest, _ := strings.Cut(detail, "=")
-		value, after, _ := strings.Cut(rest, " ")
-		if strings.HasPrefix(rest, `"`) {
-			quoted, _ := strconv.QuotedPrefix(rest) // "" if the detail was cut short
-			value, _ = strconv.Unquote(quoted)
-			after = strings.TrimPrefix(rest[len(quoted):], " ")
-		}
-		if name == key {
-			return value
-		}
-		detail = after
-	}
-	return ""
 }

@@ -3,6 +3,7 @@ package timeline
 import (
 	"cmp"
 	"encoding/json"
+	"strconv"
 	"strings"
 	"time"
 
@@ -10,10 +11,11 @@ import (
 )
 
 // describe puts a record into words for a viewer who sees it.
-func describe(r *audit.Record, at Position, v *Viewer) Entry {
+func (f *filter) describe(r *audit.Record, at Position) Entry {
+	v := f.viewer
 	e := Entry{At: at, Event: Event{
 		ID: at.String(), Timestamp: at.Time, Kind: kindOf(r), Severity: info, Vhost: r.Vhost,
-		ObjectType: objectType(r), Object: r.Object, Node: nodeOf(r), Routine: isRoutine(r),
+		ObjectType: objectType(r), Object: r.Object, Node: nodeOf(r), Routine: f.isRoutine(r),
 	}}
 	if e.ObjectType == "node" {
 		e.Object = e.Node
@@ -25,7 +27,7 @@ func describe(r *audit.Record, at Position, v *Viewer) Entry {
 	case isFinding(r):
 		e.describeFinding(r, v)
 	case isFailover(r):
-		e.describeFailover(r)
+		e.describeFailover(r, f.Query, v)
 	case r.Node != "":
 		e.describeLife(r)
 	default:
@@ -66,22 +68,6 @@ func (e *Entry) describeFinding(r *audit.Record, v *Viewer) {
 // spaced turns a duration such as 2m5s into 2 min 5 s.
 var spaced = strings.NewReplacer("h0m0s", " h", "m0s", " min", "h", " h ", "m", " min ", "s", " s")
 
-func (e *Entry) describeFailover(r *audit.Record) {
-	e.Subject, e.State = "node "+r.Object, r.Action+" "+r.Detail
-	switch r.Action {
-	case "failover.down":
-		e.Severity, e.Text = warning, "The cluster declared node "+r.Object+" down"
-	case "failover.up":
-		e.Text = "Node " + r.Object + " is back in the cluster"
-	default:
-		e.Text = "Node " + r.Object + " restarted before the cluster declared it down"
-	}
-	if r.Detail != "" {
-		e.Text += ": " + r.Detail
-	}
-	e.Text += "."
-}
-
 // describeLife describes what a node has recorded of its own start, stop or crash.
 func (e *Entry) describeLife(r *audit.Record) {
 	node := "Node " + r.Node
@@ -114,7 +100,12 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 	case r.Via == "socket":
 		who = "The local operator " + quoted(e.User)
 	}
-	did, detail := deed(r)
+	facts := r.Facts()
+	did, detail := deed(r, &facts)
+	e.Messages = facts.Messages
+	if noun(r.Action) == "operation" { // behind a load balancer, each node has a record of it
+		e.Subject = r.Action + " " + r.User + " " + r.Object
+	}
 	if isRefusal(r) {
 		did, detail = "was refused access to "+quoted(cmp.Or(r.Object, r.Vhost)), ""
 	}
@@ -124,7 +115,8 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 	if r.Outcome == "refused" && !isRefusal(r) {
 		did += ", which failed"
 	}
-	if !e.Routine && (r.Outcome == "refused" || destructive[r.Action] || isBulkDeletion(r)) {
+	mayLose := (destructive[r.Action] || isBulkDeletion(r)) && (facts.Messages == nil || *facts.Messages > 0)
+	if !e.Routine && (r.Outcome == "refused" || mayLose) {
 		e.Severity = warning
 	}
 	e.Text = who + " " + did + "."
@@ -144,25 +136,34 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 var destructive = map[string]bool{"queue.purge": true, "queue.delete": true, "vhost.delete": true, "message.delete": true, "queue.force-lead": true}
 
 // deed says what an action did, and returns what is left to say of the record's detail.
-func deed(r *audit.Record) (did, detail string) {
-	object := quoted(r.Object)
+func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
+	object, count := quoted(r.Object), messages(facts.Messages)
+	if forgetsStandby(r) {
+		return "forgot a standby", ""
+	}
 	switch r.Action {
 	case "queue.purge":
-		return "purged " + messages(field(r.Detail, "messages")) + " from queue " + object, ""
+		return "purged " + count + " from queue " + object, ""
 	case "message.delete":
-		return "deleted " + messages(field(r.Detail, "messages")) + " from queue " + object, ""
+		return "deleted " + count + " from queue " + object, ""
+	case "queue.delete", "vhost.delete":
+		if facts.Messages != nil {
+			return "deleted " + cmp.Or(nouns[noun(r.Action)], "queue") + " " + object + " with " + count, ""
+		}
 	case "transfer.begin":
-		if isBulkDeletion(r) {
+		if facts.Transfer == "delete" {
 			return "began to delete messages from queue " + object, ""
 		}
 	case "transfer.end":
-		if isBulkDeletion(r) {
-			return "deleted " + messages(field(r.Detail, "moved")) + " from queue " + object, r.Detail
+		if facts.Transfer == "delete" {
+			return "deleted " + count + " from queue " + object, r.Detail
 		}
-		return "ran a " + field(r.Detail, "action") + " of " + messages(field(r.Detail, "moved")) + " from queue " + object, r.Detail
+		return "ran a " + facts.Transfer + " of " + count + " from queue " + object, r.Detail
 	case "policy.put", "operator-policy.put":
-		_, definition, _ := strings.Cut(r.Detail, " definition=")
-		return "set " + nouns[noun(r.Action)] + " " + object + " to " + definition, strings.TrimSuffix(r.Detail, " definition="+definition)
+		detail = "pattern " + quoted(facts.Pattern) + ", applied to " + facts.ApplyTo + ", priority " + facts.Priority
+		return "set " + nouns[noun(r.Action)] + " " + object + " to " + facts.Definition, detail
+	case "cluster.promote", "definitions.import":
+		return phrases[r.Action], ""
 	}
 	if phrase, known := phrases[r.Action]; known && (r.Object != "" || !strings.Contains(phrase, "%")) {
 		return strings.Replace(phrase, "%", object, 1), r.Detail
@@ -200,16 +201,23 @@ var phrases = map[string]string{
 	"cluster.close": "closed the cluster to clients", "cluster.reopen": "reopened the cluster",
 	"cluster.promote":     "made this cluster the working site, with the copy of a standby",
 	"vhost.restore-begin": "began to restore virtual host %", "vhost.restore-end": "ended the restore of virtual host %",
+	"operation.apply": "applied %", "operation.restore": "ran a restore from %", "operation.migrate": "ran a migration from RabbitMQ",
+	"operation.promote": "ran the promotion of a standby into this cluster", "operation.switch": "ran a switchover into this cluster",
+	"operation.recover": "ran a recovery from the former site", "standby.add": "connected standby %",
 	"definitions.import": "imported definitions", "definitions.export": "exported the definitions",
 	"backup": "took a backup", "backup.increment": "took an incremental backup", "link.restart": "restarted link %",
 	"finding.mute": "muted a finding", "finding.unmute": "unmuted a finding", "login": "logged in", "logout": "logged out",
 }
 
-// messages turns the digits of a number into words such as "1,200 messages".
-func messages(digits string) string {
-	if digits == "1" {
+// messages turns a number into words such as "1,200 messages". n is nil if the messages were not counted.
+func messages(n *int64) string {
+	switch {
+	case n == nil:
+		return "messages"
+	case *n == 1:
 		return "1 message"
 	}
+	digits := strconv.FormatInt(*n, 10)
 	for i := len(digits) - 3; i > 0; i -= 3 {
 		digits = digits[:i] + "," + digits[i:]
 	}

@@ -27,11 +27,12 @@ type Event struct {
 	User       string `json:"user"`
 	Text       string `json:"text"` // one sentence
 
-	Detail  string   `json:"detail,omitempty"`  // the evidence, or the new values
-	Phase   string   `json:"phase,omitempty"`   // of a finding: "begin", "worse" or "end"
-	Since   int64    `json:"since,omitempty"`   // when a finding that ends began, in Unix ms
-	Routine bool     `json:"routine,omitempty"` // it happens all the time in a healthy cluster
-	Copies  []string `json:"copies,omitempty"`  // the IDs under which other nodes have recorded the event
+	Detail   string   `json:"detail,omitempty"`   // the evidence, or the new values
+	Messages *int64   `json:"messages,omitempty"` // that a purge, a deletion or a transfer has taken
+	Phase    string   `json:"phase,omitempty"`    // of a finding: "begin", "worse" or "end"
+	Since    int64    `json:"since,omitempty"`    // when a finding that ends began, in Unix ms
+	Routine  bool     `json:"routine,omitempty"`  // it happens all the time in a healthy cluster
+	Copies   []string `json:"copies,omitempty"`   // the IDs under which other nodes have recorded the event
 }
 
 // Position is the place of a record in the timeline. Its text is both an event's ID and a cursor.

@@ -16,6 +16,8 @@ type Query struct {
 	From, To                     int64    // From <= Timestamp < To
 	Before                       Position // the cursor
 	Vhost, Queue, Exchange, Node string
+	// Scope is a virtual host. Unlike Vhost, it keeps the events that belong to no virtual host, such as crashes.
+	Scope string
 	// Kinds are kinds, or their first words such as "finding". An event must have one of them. A leading "-" excludes
 	// a kind instead.
 	Kinds     []string
@@ -61,15 +63,17 @@ func Read(ctx context.Context, trail *audit.Trail, node string, q *Query, v *Vie
 	if q.Before != (Position{}) {
 		until = min(until, q.Before.Time+1)
 	}
-	f := filter{Query: q, patterns: map[string]bool{}}
+	f := filter{Query: q, viewer: v, patterns: map[string]bool{}}
 	var own, shared []match
 	var part Part
-	from, to := q.From-copyWindow, until
+	var away isolation
+	from := q.From - copyWindow
 	if !v.Administrator { // a virtual host may have been deleted outside the period
-		from, to = 0, math.MaxInt64
+		from = 0
 	}
-	err := trail.Each(ctx, time.UnixMilli(from), time.UnixMilli(to), func(r *audit.Record) {
+	err := trail.Each(ctx, time.UnixMilli(from), time.UnixMilli(math.MaxInt64), func(r *audit.Record) {
 		part.noteDeletion(r, v)
+		away.note(r, node)
 		at := Position{r.Time.UnixMilli(), r.ID, node}
 		if at.Time < q.From-copyWindow || at.Time >= until {
 			return
@@ -81,7 +85,7 @@ func Read(ctx context.Context, trail *audit.Trail, node string, q *Query, v *Vie
 		if !isShared && (at.Time < q.From || at.compare(part.Horizon) < 0) {
 			return
 		}
-		if isHidden(r, node) || !f.matches(r) || !v.sees(r) || part.hasDeletedSince(r.Vhost, at.Time) {
+		if isHidden(r, node) || !f.matches(r) || part.hasDeletedSince(r.Vhost, at.Time) {
 			return
 		}
 		if isShared {
@@ -97,10 +101,11 @@ func Read(ctx context.Context, trail *audit.Trail, node string, q *Query, v *Vie
 		part.Problem = err.Error()
 	}
 	own = part.keepNewest(own, q.Limit)
+	shared = slices.DeleteFunc(shared, func(m match) bool { return away.explains(&m.record) })
 	shared = part.keepNewestShared(shared, q)
 	for _, matches := range [][]match{own, shared} {
 		for i := range matches {
-			entry := describe(&matches[i].record, matches[i].at, v)
+			entry := f.describe(&matches[i].record, matches[i].at)
 			entry.Began = began(&matches[i].record)
 			part.Entries = append(part.Entries, entry)
 		}
@@ -141,28 +146,40 @@ func (p *Part) keepNewestShared(matches []match, q *Query) []match {
 	return slices.DeleteFunc(matches, func(m match) bool { return m.at.Time < p.Horizon.Time-copyWindow })
 }
 
-// isHidden reports whether other nodes know better than the node that has the record.
+// isHidden reports whether a record is no event, or other nodes know better than the node that has the record.
 func isHidden(r *audit.Record, recorder string) bool {
-	learnedLate := r.Action == "failover.down" && r.Object == recorder // a node that was cut off hears of that on its return
-	return learnedLate || (isFinding(r) && r.Reason == witnessed)
+	return isBookkeeping(r) || learnedLate(r, recorder) || (isFinding(r) && r.Reason == witnessed)
 }
 
-// filter applies the conditions of a query, other than its period.
+// filter applies the viewer's permissions, and the conditions of a query other than its period.
 type filter struct {
 	*Query
+	viewer   *Viewer
 	patterns map[string]bool // whether a policy's pattern matches Query.Queue
 }
 
 func (f *filter) matches(r *audit.Record) bool {
 	switch {
-	case f.Vhost != "" && r.Vhost != f.Vhost,
-		f.Queue != "" && !f.concernsQueue(r),
-		f.Exchange != "" && (r.Object != f.Exchange || objectType(r) != "exchange"),
+	case f.Exchange != "" && (r.Object != f.Exchange || objectType(r) != "exchange"),
 		f.Node != "" && nodeOf(r) != f.Node,
-		f.NoRoutine && isRoutine(r):
+		len(f.Kinds) > 0 && !f.hasKind(kindOf(r)):
+		return false
+	case f.Queue != "" && isFailover(r): // whoever sees a queue also sees which node leads it
+		_, concerns := fateOf(r, f.Query, f.viewer)
+		return concerns
+	case f.Vhost != "" && r.Vhost != f.Vhost,
+		f.Scope != "" && r.Vhost != "" && r.Vhost != f.Scope,
+		f.Queue != "" && !f.concernsQueue(r),
+		f.NoRoutine && f.isRoutine(r):
 		return false
 	}
-	return len(f.Kinds) == 0 || f.hasKind(kindOf(r))
+	return f.viewer.sees(r)
+}
+
+// isRoutine also counts the steps of an operation as routine, if the query and the viewer get the operation's own line.
+func (f *filter) isRoutine(r *audit.Record) bool {
+	showsOperation := f.Vhost+f.Queue+f.Exchange+f.Node == "" && (f.viewer.Administrator || f.viewer.User == r.User)
+	return isRoutine(r) || (showsOperation && isStep(r))
 }
 
 func (f *filter) hasKind(kind string) bool {
@@ -184,18 +201,20 @@ func (f *filter) hasKind(kind string) bool {
 func (f *filter) concernsQueue(r *audit.Record) bool {
 	switch r.Action {
 	case "binding.put", "binding.delete":
-		return field(r.Detail, "queue") == f.Queue
+		return r.Facts().Queue == f.Queue
 	case "policy.put", "operator-policy.put":
-		pattern := field(r.Detail, "pattern")
-		fits, known := f.patterns[pattern]
+		policy := r.Facts()
+		fits, known := f.patterns[policy.Pattern]
 		if !known {
-			fits, _ = regexp.MatchString(pattern, f.Queue) // a pattern in another dialect matches nothing
-			f.patterns[pattern] = fits
+			fits, _ = regexp.MatchString(policy.Pattern, f.Queue) // a pattern in another dialect matches nothing
+			f.patterns[policy.Pattern] = fits
 		}
-		return fits && field(r.Detail, "apply-to") != "exchanges"
+		return fits && policy.ApplyTo != "exchanges"
 	}
 	return r.Object == f.Queue && objectType(r) == "queue"
 }
+
+func (v *Viewer) enters(vhost string) bool { return v.Administrator || v.MayEnter(vhost) }
 
 // sees reports whether the API would show the viewer the object of a record.
 func (v *Viewer) sees(r *audit.Record) bool {
@@ -208,6 +227,8 @@ func (v *Viewer) sees(r *audit.Record) bool {
 		return false
 	}
 	switch noun(r.Action) {
+	case "operation", "definitions":
+		return r.User == v.User
 	case "node", "failover":
 		return v.Monitor
 	case "cluster":

@@ -100,3 +100,28 @@ func TestCharts_KeepThePastOfANodeThatCrashed(t *testing.T) {
 	p.visit("nodes", "amqpd@n2")
 	p.says("Gaps: no data")
 }
+
+func TestTimeline_CountsLossesWithinTheScope(t *testing.T) {
+	n := start(t)
+	n.queue("orders")
+	n.put("orders", 9, "order %d")
+	for range 5 {
+		n.must(http.MethodDelete, "/queues/%2F/orders/contents", nil)
+	}
+	n.put("orders", 500, "order %d")
+	if _, err := n.Channel().QueueDelete("orders", false, false, false); err != nil {
+		t.Fatal(err)
+	}
+	n.must(http.MethodPut, "/vhosts/shop", map[string]any{})
+	n.must(http.MethodPut, "/policies/shop/cap", map[string]any{"pattern": ".", "definition": map[string]any{"max-length": 5}})
+	p := n.asGuest()
+	p.press("Timeline")
+	p.says("deleted queue “orders” with 500 messages")
+	p.says("purged 9 messages")
+	p.says("3 more like this")
+	p.fits("timeline-losses", "")
+	p.fill("Scope", "shop")
+	p.until("the events of the scope", "!document.querySelector('main').innerText.includes('orders')")
+	p.says("set policy “cap”")
+	p.says("started")
+}

@@ -13,6 +13,7 @@
  * @property {string} user
  * @property {string} text
  * @property {string} [detail]
+ * @property {number} [messages] that a purge, a deletion or a transfer has taken
  * @property {string} [phase] of a finding: begin, worse or end
  * @property {number} [since] when a finding that ends began
  */
@@ -23,7 +24,7 @@ const foldFrom = 4;
 const foldGap = 15 * 60 * 1000;
 
 /** @param {TimelineEvent} e */
-const likeness = (e) => [e.kind, e.phase, e.severity, e.vhost, e.user, e.text.endsWith('after a crash.')].join('\n');
+const likeness = (e) => [e.kind, e.phase, e.severity, e.vhost, e.user, e.messages > 0, e.text.endsWith('after a crash.')].join('\n');
 
 /**
  * Folds each series of similar events into one row, so that a storm does not bury what else happened.
@@ -73,6 +74,7 @@ const labels = {
   'node.crash': 'crash', 'node.start': 'start', 'node.stop': 'stop', 'queue.purge': 'purge', 'finding.mute': 'change',
   'finding.unmute': 'change', 'failover.down': 'node down', failover: 'node back', alarm: 'alarm', finding: 'finding',
   refused: 'refused', login: 'login', logout: 'login', backup: 'backup', transfer: 'transfer', message: 'messages',
+  'operation.apply': 'apply', operation: 'restore', 'operation.promote': 'promotion', 'operation.switch': 'switchover',
 };
 
 /**

@@ -8,6 +8,7 @@ import { badgeOf, byDay } from '../domain/timeline.js';
 import { Page, Badge, Empty, Fold, Loaded, Note } from '../ui/parts.js';
 import { Field, Form, Select, Tick, useForm } from '../ui/forms.js';
 import { useVhosts } from '../ui/choices.js';
+import { useScope } from '../ui/shell.js';
 
 /**
  * @typedef {import('../domain/timeline.js').TimelineEvent} TimelineEvent
@@ -103,10 +104,12 @@ function Similar({ events }) {
   const objects = [...new Set(events.map((e) => e.object).filter(Boolean))];
   const rest = objects.length > namedObjects ? ' …' : '';
   const names = objects.length > 0 && `: ${objects.slice(0, namedObjects).join(', ')}${rest}`;
+  const messages = events.reduce((sum, e) => sum + (e.messages ?? 0), 0);
+  const total = messages > 0 && `, with ${plural(messages, 'message')}`;
   return html`
     <details onToggle=${(e) => setOpen(e.currentTarget.open)}>
       <summary>
-        ${count(events.length)} more like this since ${clock(events[events.length - 1].timestamp)}${names}
+        ${count(events.length)} more like this since ${clock(events[events.length - 1].timestamp)}${total}${names}
       </summary>
       <ol>${open && events.map((e) => html`
         <li key=${e.id}>
@@ -192,7 +195,8 @@ export function TimelinePage() {
   // Whoever asks for one kind, such as refusals, wants to see it even if it is routine.
   const namesOneKind = /^[^-,][^,]*$/.test(search.kind);
   const routine = search.routine ? search.routine === 'true' : namesOneKind;
-  const asking = { ...search, routine: String(routine), limit: asked.limit || pageSize, cursor: asked.cursor };
+  const scope = useScope().vhost;
+  const asking = { ...search, scope: search.vhost ? '' : scope, routine: String(routine), limit: asked.limit || pageSize, cursor: asked.cursor };
   const poll = usePoll('/timeline' + query(asking), { once: true });
   return html`
     <${Page} title="Timeline" lead="Alarms, findings, changes, failovers and crashes of all nodes, newest first.">

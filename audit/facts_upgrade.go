@@ -1,0 +1,50 @@
+package audit
+
+import (
+	"strconv"
+	"strings"
+)
+
+// factsInDetail returns the facts of a record that release 0.9.0 or an earlier one has stored. Those releases had them only
+// in the record's detail.
+func factsInDetail(r *Record) (f Facts) {
+	count := func(key string) {
+		n, err := strconv.ParseInt(field(r.Detail, key), 10, 64)
+		if err == nil {
+			f.Messages = &n
+		}
+	}
+	switch r.Action {
+	case "queue.purge", "message.delete":
+		count("messages")
+	case "transfer.begin", "transfer.end":
+		count("moved")
+		f.Transfer = field(r.Detail, "action")
+	case "message.publish":
+		f.Target = field(r.Detail, "to")
+	case "binding.put", "binding.delete":
+		f.Queue = field(r.Detail, "queue")
+	case "policy.put", "operator-policy.put":
+		f.Pattern, f.ApplyTo, f.Priority = field(r.Detail, "pattern"), field(r.Detail, "apply-to"), field(r.Detail, "priority")
+		_, f.Definition, _ = strings.Cut(r.Detail, " definition=")
+	}
+	return f
+}
+
+// field returns the value of a key in the detail of a record, which consists of pairs such as key=7 and key="a b".
+func field(detail, key string) string {
+	for detail != "" {
+		name, rest, _ := strings.Cut(detail, "=")
+		value, after, _ := strings.Cut(rest, " ")
+		if strings.HasPrefix(rest, `"`) {
+			quoted, _ := strconv.QuotedPrefix(rest) // "" if the detail was cut short
+			value, _ = strconv.Unquote(quoted)
+			after = strings.TrimPrefix(rest[len(quoted):], " ")
+		}
+		if name == key {
+			return value
+		}
+		detail = after
+	}
+	return ""
+}
