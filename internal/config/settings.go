@@ -315,7 +315,7 @@ var loginRows = []setting{
 		set:     into(func(c *Config) *string { return &c.Definitions }, parse.DefinitionsSource),
 	},
 	switchRow("definitions-skip-unchanged", "definitions.skip_if_unchanged", func(c *Config) *bool { return &c.skipUnchanged },
-		"import the definitions only when their content has changed, so that a restart does not restore deleted users or old passwords"),
+		"import the definitions only when their content has changed, so that a restart does not bring back deleted queues or policies"),
 	{
 		key: "definitions-lenient", kind: "switch", def: "false",
 		changes: immediately,
