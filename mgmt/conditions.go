@@ -39,7 +39,9 @@ func (c *call) versionOf(object any) string {
 		settings = slices.Collect(c.view().TopicPermissions(o.User, o.Vhost))
 	case *meta.User:
 		settings = []any{o.PasswordHash, o.HashingAlgorithm, o.Tags}
-	case *vhostRow:
+	case *vhostRow: // it may show the node's default queue type, which is no setting of the virtual host
+		return c.vhostVersionOf(o.Name)
+	case *meta.Vhost:
 		settings = []any{o.Birth, o.Description, o.Tags, o.DefaultQueueType, o.Tracing}
 	case *queueRow:
 		settings = []any{o.def.ID, []byte(o.def.Arguments.Canonical())}
@@ -107,9 +109,11 @@ func userVersion(c *call) string {
 	return absent
 }
 
-func vhostVersion(c *call) string {
-	if v, exists := c.view().Vhost(c.path("vhost")); exists {
-		return c.versionOf(&vhostRow{Vhost: v})
+func vhostVersion(c *call) string { return c.vhostVersionOf(c.path("vhost")) }
+
+func (c *call) vhostVersionOf(name string) string {
+	if v, exists := c.view().Vhost(name); exists {
+		return c.versionOf(v)
 	}
 	return absent
 }

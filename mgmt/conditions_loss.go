@@ -3,6 +3,7 @@ package mgmt
 import (
 	"net/http"
 	"slices"
+	"time"
 
 	"amqpd/broker"
 	"amqpd/cluster/meta"
@@ -59,16 +60,34 @@ func (c *call) checkLoss() error {
 		return err
 	}
 	c.s.nodes.Stale()
-	all, total := c.all(0), 0
-	for _, q := range l.queues(c) {
-		view, known := all.Queue(q)
-		if !l.partial && (!known || all.IsStale(q)) {
+	total, complete := c.countLoss(l)
+	for deadline := time.Now().Add(countTimeout); !complete; total, complete = c.countLoss(l) {
+		if time.Now().After(deadline) || c.r.Context().Err() != nil {
 			return preconditionFailed("The messages cannot be counted now, because the queue's node does not answer.")
 		}
-		total += l.count(&view.QueueCounts)
+		time.Sleep(countPause)
 	}
 	if uint64(total) > limit {
 		return preconditionFailed("This would discard %d messages, and max-messages is %d.", total, limit)
 	}
 	return nil
+}
+
+// A list does not wait for a busy node, and shows its last report. A deletion asks again, for up to countTimeout.
+const (
+	countTimeout = 5 * time.Second
+	countPause   = 100 * time.Millisecond
+)
+
+// countLoss returns how many messages the request would discard, and false if it lacks a count that it needs.
+func (c *call) countLoss(l loss) (total int, complete bool) {
+	all := c.all(0)
+	for _, q := range l.queues(c) {
+		view, known := all.Queue(q)
+		if !l.partial && (!known || all.IsStale(q)) {
+			return 0, false
+		}
+		total += l.count(&view.QueueCounts)
+	}
+	return total, true
 }

@@ -7,6 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"amqpd/broker"
+	"amqpd/test/node/memcluster"
 )
 
 // versionAt returns the If-Match header for the object at a path, or for the first of a list.
@@ -21,7 +24,7 @@ func (n *fixture) versionAt(path string) edit {
 }
 
 func TestConditions_AWriteNeedsThePresentVersion(t *testing.T) {
-	n := newNode(t)
+	n := newNodeWith(t, func(o *broker.Options) { o.DefaultQueueType = "quorum" }) // virtual hosts show it as theirs
 	n.addUser("u", nil)
 	onlyNew := header("If-None-Match", "*")
 	for path, body := range map[string]string{ // N stands for a value that changes
@@ -99,6 +102,21 @@ func TestConditions_MaxMessages(t *testing.T) {
 		n.want(204, "", "DELETE", path+"?max-messages=3", "")
 	}
 	n.want(400, "", "DELETE", "/api/exchanges/%2F/x?max-messages=1", "")
+}
+
+func TestConditions_HoldThroughAnyNode(t *testing.T) {
+	inCluster(t, 2, func(_ *memcluster.Cluster, apis []*fixture) {
+		near, far := apis[0], apis[1]
+		far.want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true,"node":"`+far.broker.NodeName()+`"}`)
+		near.want(200, "", "GET", "/api/queues/%2F/q", "") // the node now has a report of an empty queue
+		far.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
+		near.want(412, "", "DELETE", "/api/queues/%2F/q/contents?max-messages=0", "")
+		near.want(204, "", "DELETE", "/api/queues/%2F/q/contents?max-messages=1", "")
+
+		seen := near.versionAt("/api/vhosts/%2F")
+		far.want(204, "", "PUT", "/api/vhosts/%2F", `{"description":"first"}`, seen)
+		near.want(412, "", "PUT", "/api/vhosts/%2F", `{"description":"second"}`, seen)
+	})
 }
 
 func TestSession_IsRefusedForAPageThatShowsAnotherUser(t *testing.T) {

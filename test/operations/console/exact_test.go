@@ -191,6 +191,7 @@ func TestExact_RandomMessagesSurviveACopyAndADownload(t *testing.T) {
 		p.clickOn(row)
 		p.until("the row to open", "document.querySelector("+text(row+"[aria-expanded=true]")+")")
 		p.clickOn(".found-one .row .btn.small:not(.danger, .quiet)") // Edit a copy; finding it by name is slow in a long list
+		p.says("Publish a corrected copy") // until then, only the search has a field of the next name
 		p.fill("Routing key", "copies")
 		p.press("Publish message")
 		p.says("Message published")

@@ -81,6 +81,27 @@ func TestSeen_ALossIsCountedAfreshAndAgain(t *testing.T) {
 	}
 }
 
+func TestSeen_ALimitThatDropsMessagesAsksAgain(t *testing.T) {
+	n := start(t)
+	n.must(http.MethodPut, "/queues/%2F/limited", map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 100}})
+	n.put("limited", 5, "m%d")
+	p := n.frozen()
+	p.visit("queues", "/", "limited")
+	p.press("More actions")
+	p.press("Change arguments")
+	p.fill("Value 1", "1")
+	p.press("Save arguments")
+	p.says("What will be lost")
+	n.put("limited", 30, "m%d")
+	p.press("Save anyway")
+	p.says("the count has changed")
+	if got := n.ready("limited"); got != 35 {
+		t.Fatalf("%d messages are left before the second answer", got)
+	}
+	p.press("Save anyway")
+	must.Eventually(t, "the limit to apply", func() bool { return n.ready("limited") == 1 })
+}
+
 func TestSeen_APolicyIsNotOverwritten(t *testing.T) {
 	n := start(t)
 	const path = "/policies/%2F/p"

@@ -43,6 +43,7 @@ const rows = [
   [405, /./, 'This version of the broker does not support that',
     'During a rolling upgrade, a load balancer may have chosen a node that still runs the old version. Open the console of an upgraded node directly.'],
   [412, /max-messages/, 'There are many more messages now', 'Nothing has been discarded.'],
+  [412, /cannot be counted/, 'The messages cannot be counted now', 'Nothing has been discarded. Try again.'],
   [412, /meanwhile/, 'Somebody else was first', 'Nothing has been changed, because that would undo what you have not seen.'],
   [500, /./, 'The node failed to handle the request', 'See its log for the cause.'],
   [502, /./, 'The node is not responding', 'A proxy in front of it reports that it is down.'],

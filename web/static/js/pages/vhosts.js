@@ -63,7 +63,8 @@ function AddVhost({ known }) {
   const exists = Boolean(edit.base);
   const send = async () => {
     const body = { description: f.description, tags: f.tags };
-    if (f.type) Object.assign(body, { defaultqueuetype: f.type, default_queue_type: f.type });
+    const chosen = f.type && f.type !== valuesOf(edit.base).type; // the type that is shown may be the node’s default
+    if (chosen) Object.assign(body, { defaultqueuetype: f.type, default_queue_type: f.type });
     await edit.save(at('vhosts', f.name), body);
     // The node grants nothing to a user whose permissions come from LDAP or a token.
     const granted = !exists && (await get(at('vhosts', f.name, 'permissions')).catch(() => [])).some((p) => p.user === session()?.name);
