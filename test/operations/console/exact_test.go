@@ -96,12 +96,6 @@ func (p *page) holdsValue(value string) {
 	p.until("a field with "+value, "[...document.querySelectorAll('input, textarea')].some(e => e.value === "+text(value)+")")
 }
 
-// scrollToNote brings the last note of the page into view, for a screenshot.
-func (p *page) scrollToNote() {
-	p.t.Helper()
-	p.eval("([...document.querySelectorAll('main .note')].at(-1).scrollIntoView({block: 'center'}), true)", new(bool))
-}
-
 // randomMessages makes messages out of what JSON, JavaScript and form fields tend to change.
 type randomMessages struct{ *rand.Rand }
 
@@ -191,7 +185,7 @@ func TestExact_RandomMessagesSurviveACopyAndADownload(t *testing.T) {
 		p.clickOn(row)
 		p.until("the row to open", "document.querySelector("+text(row+"[aria-expanded=true]")+")")
 		p.clickOn(".found-one .row .btn.small:not(.danger, .quiet)") // Edit a copy; finding it by name is slow in a long list
-		p.says("Publish a corrected copy") // until then, only the search has a field of the next name
+		p.says("Publish a corrected copy")                           // until then, only the search has a field of the next name
 		p.fill("Routing key", "copies")
 		p.press("Publish message")
 		p.says("Message published")
@@ -294,7 +288,6 @@ func TestExact_DraftsAndRemovedMessagesOutliveTheirTab(t *testing.T) {
 	p.says("Add binding to this queue")
 	p.press("Publish and get")
 	p.says("1 message removed from the queue")
-	p.scrollToNote()
 	p.fits("removed", "")
 	p.press("Download removed messages")
 	n.republish(filepath.Join(dir, "only.jsonl"), 1, "rescued")

@@ -69,7 +69,7 @@ func TestPolicies_DoubleClickOnDeleteAsksOnce(t *testing.T) {
 	p.says("Delete the policy “ttl”?")
 	p.press("Delete policy")
 	p.closesDialog()
-	if times := p.asked("/api/preview/policies/%2F/ttl/deletion?page_size=5"); times != 1 {
+	if times := p.asked("/api/preview/policies/%2F/ttl/deletion?page_size=5"); times != 2 { // for the question, and at the click
 		t.Errorf("the console asked for the preview %d times", times)
 	}
 }

@@ -115,7 +115,6 @@ func TestSeen_APolicyIsNotOverwritten(t *testing.T) {
 	p.says("Somebody else was first")
 	p.says("max-length: not set → 9007199254740993")
 	p.says("holds at most 9,007,199,254,740,99")
-	p.scrollToNote()
 	p.fits("conflict", "")
 	n.shows(path, `"pattern":"^a"`)
 
