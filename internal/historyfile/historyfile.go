@@ -26,7 +26,7 @@ const (
 const historyHeadroom = 8 << 20
 
 // weekMapped is the size in bytes below which the file Week stays. The other files are much smaller.
-const weekMapped = 256 << 20
+const weekMapped = 512 << 20
 
 // Prepare creates the directory of the history before the goroutines start that write into it. If root runs the node, a new
 // directory gets its owner a moment after it exists, and a file that is created in that moment would stay root's.

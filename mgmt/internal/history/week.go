@@ -11,9 +11,9 @@ import (
 const (
 	weekStep = 300       // seconds that one summary covers
 	weekAge  = 8 * 86400 // seconds for which summaries are kept
-	// weekBytes limits the chunks in the file, so that the file stays below 256 MiB. Above the limit, the oldest steps are
+	// weekBytes limits the chunks in the file, so that the file stays below 512 MiB. Above the limit, the oldest steps are
 	// deleted before they are eight days old.
-	weekBytes = 160 << 20
+	weekBytes = 320 << 20
 	// weekBacklog limits the bytes that wait in memory while the file cannot be written.
 	weekBacklog = 4 << 20
 	// expireSteps limits the steps that one save deletes, which matters after a long downtime.

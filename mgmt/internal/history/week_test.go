@@ -239,8 +239,8 @@ func TestWeek_Figures(t *testing.T) {
 		t.Logf("%s: %d MiB", name, info.Size()>>20)
 		disk += info.Size()
 	}
-	if disk > 256<<20 {
-		t.Error("the files have more than 256 MiB")
+	if disk > 512<<20 {
+		t.Error("the files have more than 512 MiB")
 	}
 
 	var slowest time.Duration
