@@ -114,6 +114,9 @@ func describeStandby(d *standby.Directory, s *standby.Status, isRunning bool) *t
 	for _, stale := range s.Stale {
 		add("Node down", describeStale(stale))
 	}
+	if s.More > 0 {
+		add("Also behind", terminal.Counted(int64(s.More), "more queue"))
+	}
 	add("Last round", s.RoundError)
 	add("Upkeep", s.UpkeepError)
 	add("Damage", s.Lost)

@@ -68,7 +68,7 @@ func (f *Follower) Report(ctx context.Context) {
 func (s *Status) report(started, now time.Time) standbyreport.Report {
 	r := standbyreport.Report{
 		Interval: s.Interval.Milliseconds(), Keep: s.Keep.Milliseconds(), Exclude: s.Exclude, Clock: now.UnixMilli(),
-		HasPoint: s.Point.Number != 0, Lacking: s.Lacking, Error: cmp.Or(s.RoundError, s.UpkeepError), Lost: s.Lost,
+		HasPoint: s.Point.Number != 0, Lacking: s.Lacking, More: s.More, Error: cmp.Or(s.RoundError, s.UpkeepError), Lost: s.Lost,
 	}
 	age := time.Since(started)
 	if r.HasPoint {

@@ -43,10 +43,11 @@ type Status struct {
 	// ClockAhead is the usual lead of the standby's clock over the primary's, by which the next process notices a jump.
 	ClockAhead time.Duration `json:"clock_ahead_ns,omitempty"`
 
-	LastRound time.Time `json:"last_round,omitzero"` // also if it has failed
-	Lacking   int64     `json:"lacking"`             // after the last round that has succeeded
-	Behind    []Behind  `json:"behind,omitempty"`    // the queues that lack most
-	Stale     []Stale   `json:"stale,omitempty"`     // some of the queues whose node is down
+	LastRound time.Time `json:"last_round,omitzero"`   // also if it has failed
+	Lacking   int64     `json:"lacking"`               // after the last round that has succeeded
+	Behind    []Behind  `json:"behind,omitempty"`      // the queues that lack most
+	Stale     []Stale   `json:"stale,omitempty"`       // some of the queues whose node is down
+	More      int       `json:"more_queues,omitempty"` // how many queues Behind and Stale leave out
 
 	RoundError  string `json:"round_error,omitempty"`  // why the last round failed
 	UpkeepError string `json:"upkeep_error,omitempty"` // why files cannot be verified, folded or removed
@@ -87,9 +88,8 @@ func (f *Follower) noteRound(p Point, failure error) {
 	s.ClockAhead = f.clock.aheadOfPrimary()
 	if failure == nil {
 		s.ClusterID, s.Lineage, s.Cluster = p.ClusterID, p.Lineage, p.Cluster
-		s.Lacking, s.Behind = p.Lacking, f.state.behind()
-		s.Primary, s.Runs, s.Stale = f.Addresses(), f.runs, f.state.stale()
-		s.Stale = s.Stale[:min(len(s.Stale), mostBehind)]
+		s.Lacking, s.Primary, s.Runs = p.Lacking, f.Addresses(), f.runs
+		s.listQueues(f.state.behind(), f.state.stale())
 		if p.Complete {
 			s.Point = p
 		}
@@ -112,6 +112,12 @@ func (f *Follower) noteRound(p Point, failure error) {
 	f.saveStatus()
 }
 
+// listQueues names the first queues of both lists, and counts the others.
+func (s *Status) listQueues(behind []Behind, stale []Stale) {
+	s.Behind, s.Stale = behind[:min(len(behind), mostBehind)], stale[:min(len(stale), mostBehind)]
+	s.More = len(behind) + len(stale) - len(s.Behind) - len(s.Stale)
+}
+
 // noteUpkeep updates the status after an upkeep.
 func (f *Follower) noteUpkeep(failure error) {
 	f.mu.Lock()
@@ -123,7 +129,7 @@ func (f *Follower) noteUpkeep(failure error) {
 	}
 }
 
-// behind returns the copies that lack most.
+// behind returns the copies that lack entries, starting with the one that lacks most.
 func (s *state) behind() (list []Behind) {
 	for _, c := range s.copies {
 		if c.Lacking > 0 && !c.Down {
@@ -133,7 +139,7 @@ func (s *state) behind() (list []Behind) {
 	slices.SortFunc(list, func(a, b Behind) int {
 		return cmp.Or(cmp.Compare(b.Lacking, a.Lacking), cmp.Compare(a.Source.String(), b.Source.String()))
 	})
-	return list[:min(len(list), mostBehind)]
+	return list
 }
 
 // saveStatus replaces the status file. No point depends on that file, so it is not synced, and a failure is ignored: the

@@ -53,12 +53,13 @@ type Report struct {
 	// LastQueue is the highest ID of a queue in a complete point. IDs only grow, so a queue with a higher ID is in no point.
 	LastQueue uint64 `json:"last_queue,omitempty"`
 
-	Lacking int64   `json:"lacking"`          // the messages that the last round has not brought
-	Behind  []Queue `json:"behind,omitempty"` // the queues that lack most
-	Stale   []Queue `json:"stale,omitempty"`  // the queues that keep an earlier copy, because their node is down
-	Error   string  `json:"error,omitempty"`  // why rounds or the upkeep of the directory fail now
-	Lost    string  `json:"lost,omitempty"`   // the points that damage has cost since the standby started
-	Ended   bool    `json:"ended,omitempty"`  // the standby was told to stop, and this is its last report
+	Lacking int64   `json:"lacking"`               // the messages that the last round has not brought
+	Behind  []Queue `json:"behind,omitempty"`      // the queues that lack most
+	Stale   []Queue `json:"stale,omitempty"`       // the queues that keep an earlier copy, because their node is down
+	More    int     `json:"more_queues,omitempty"` // how many further queues would be in Behind or Stale without MostQueues
+	Error   string  `json:"error,omitempty"`       // why rounds or the upkeep of the directory fail now
+	Lost    string  `json:"lost,omitempty"`        // the points that damage has cost since the standby started
+	Ended   bool    `json:"ended,omitempty"`       // the standby was told to stop, and this is its last report
 }
 
 // Queue names a queue whose copy is not current.
@@ -77,7 +78,7 @@ func (r *Report) Check(id string) error {
 		return errors.New("the ID of a standby has up to 64 letters and digits")
 	case r.Name == "":
 		return errors.New("name is missing")
-	case min(r.Interval, r.Keep, r.Clock, r.PointAge, r.Lacking) < 0:
+	case min(r.Interval, r.Keep, r.Clock, r.PointAge, r.Lacking, int64(r.More)) < 0:
 		return errors.New("a number is negative")
 	case max(r.Interval, r.Keep, r.PointAge) > longestAge:
 		return errors.New("a duration is longer than 100 years")
@@ -102,6 +103,7 @@ func NewRecord(id string, r Report, now int64) Record {
 	for _, text := range []*string{&r.Name, &r.Dir, &r.Error, &r.Lost} {
 		*text = amqp.Cut(*text, longestText)
 	}
+	r.More += max(len(r.Behind)-MostQueues, 0) + max(len(r.Stale)-MostQueues, 0)
 	r.Behind, r.Stale = shortened(r.Behind), shortened(r.Stale)
 	return Record{Report: r, ID: id, Received: now}
 }
@@ -183,5 +185,12 @@ type Shown struct {
 	ReportAge int64 `json:"report_age"` // ms since the report, so that a reader needs no clock either
 }
 
-// Show returns the record with what follows from it at a time in Unix ms.
-func (r *Record) Show(now int64) Shown { return Shown{*r, r.StateAt(now), max(now-r.Received, 0)} }
+// Show returns the record with what follows from it at a time in Unix ms. A standby with stale queues is shown as behind.
+// StateAt ignores those queues, because the standby can still undo the loss of any other.
+func (r *Record) Show(now int64) Shown {
+	state := r.StateAt(now)
+	if state == Current && len(r.Stale) > 0 {
+		state = Behind
+	}
+	return Shown{*r, state, max(now-r.Received, 0)}
+}

@@ -1,6 +1,9 @@
 package console
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestStandby_CardAndQuestions(t *testing.T) {
 	n := start(t)
@@ -41,4 +44,14 @@ func TestStandby_CardAndQuestions(t *testing.T) {
 	p.press("Forget standby")
 	p.says("Standby forgotten")
 	n.gone("/global-parameters/internal_imported_standby_ID1")
+}
+
+func TestStandby_CardCountsAllQueuesBehind(t *testing.T) {
+	n := start(t)
+	stale := strings.Repeat(`{"vhost":"/","name":"orders"},`, 9) + `{"vhost":"/","name":"mail"}`
+	n.Ask("PUT", "/api/standbys/ID1", `{"name":"dr1","interval":10000,"has_point":true,"stale":[`+stale+`],"more_queues":24}`)
+	p := n.asGuest()
+	p.says("and 24 more queues")
+	p.until("the badge", `[...document.querySelectorAll('.badge')].some(b => b.textContent === 'behind')`)
+	p.fits("standby-behind", "")
 }

@@ -25,6 +25,7 @@ function behind(s) {
   const queues = [
     ...(s.behind ?? []).map((q) => `${named(q)} lacks ${plural(q.lacking ?? 0, 'message')}`),
     ...(s.stale ?? []).map((q) => `${named(q)} has an old copy, as its node is down`),
+    ...(s.more_queues ? [`and ${plural(s.more_queues, 'more queue')}`] : []),
   ];
   return queues.length === 0 ? 'none' : queues.map((text) => html`<div class="break">${text}</div>`);
 }
