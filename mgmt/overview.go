@@ -90,9 +90,13 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 		return stats
 	}},
 	{"churn_rates", func(o *overview) value {
-		churn := o.c.s.nodes.Churn()
-		total := o.c.s.sampler.Total(o.read.Windows)
-		return of(total.MeasureAll(history.ChurnReadings(&churn), o.read.Data))
+		// Churn is counted by node, so it includes the work of other tenants. A caller who may not see that gets zeros,
+		// because some clients fail without the field.
+		var churn broker.Churn
+		if o.all {
+			churn = o.c.s.nodes.Churn()
+		}
+		return of(o.read.MeasureAll(history.ChurnReadings(&churn), o.read.Data))
 	}},
 	{"queue_totals", func(o *overview) value {
 		return of(indivisible{o.read.MeasureAll(history.LengthReadings(&o.totals, &o.read), o.read.Lengths)})

@@ -72,6 +72,41 @@ func (c *call) checkUnprotected(names ...string) error {
 	return nil
 }
 
+// canAdminister reports whether a user can log in to the console with a password, and manage the other users there.
+func canAdminister(u *meta.User) bool {
+	return u.PasswordHash != "" && slices.Contains(u.Tags, "administrator")
+}
+
+// checkAdministratorStays refuses to take the rights of the named users if the caller is one of them, and no other
+// administrator would remain. Only a command on a node's machine could repair that. The local operator and an administrator
+// from LDAP or OAuth 2 do not depend on the broker's own users, so those callers may remove them all.
+func (c *call) checkAdministratorStays(names ...string) error {
+	if c.isOperator || c.user.Outside.Decides() || !slices.Contains(names, c.user.Name) {
+		return nil
+	}
+	for u := range c.view().Users() {
+		if canAdminister(u) && !slices.Contains(names, u.Name) {
+			return nil
+		}
+	}
+	return badRequest("this would leave no administrator who can log in: first give another user a password and the tag administrator")
+}
+
+// checkDeletable is checkAdministratorStays for a deletion. Scripts secure a new broker by deleting guest as guest, and a
+// refusal would leave the well-known password in place. So guest is stopped only in the console.
+func (c *call) checkDeletable(names ...string) error {
+	if c.user.Name == "guest" && c.r.Header.Get("X-Requested-With") != "console" {
+		return nil
+	}
+	return c.checkAdministratorStays(names...)
+}
+
+// demotes reports whether storing u would take the tag administrator or the password from the user of that name.
+func (c *call) demotes(u *meta.User) bool {
+	old, exists := c.view().User(u.Name)
+	return exists && (!slices.Contains(u.Tags, "administrator") || (old.PasswordHash != "" && u.PasswordHash == ""))
+}
+
 // putUser handles PUT /api/users/{user} (management-api §7.2). The change is atomic, whereas RabbitMQ
 // may create the user without the requested permissions.
 func putUser(c *call) error {
@@ -85,6 +120,11 @@ func putUser(c *call) error {
 	}
 	if err := b.user(c, &u); err != nil {
 		return err
+	}
+	if c.demotes(&u) {
+		if err := c.checkAdministratorStays(u.Name); err != nil {
+			return err
+		}
 	}
 	commands := []meta.Command{meta.PutUser{User: u}}
 	limits, err := b.userLimits(u.Name)
@@ -210,6 +250,9 @@ func deleteUser(c *call) error {
 	if err := c.checkUnprotected(c.path("user")); err != nil {
 		return err
 	}
+	if err := c.checkDeletable(c.path("user")); err != nil {
+		return err
+	}
 	return c.done(c.apply(meta.DeleteUser{Name: c.path("user")}))
 }
 
@@ -224,6 +267,9 @@ func bulkDeleteUsers(c *call) error {
 		return badRequest("users must be a list of names")
 	}
 	if err := c.checkUnprotected(names...); err != nil {
+		return err
+	}
+	if err := c.checkDeletable(names...); err != nil {
 		return err
 	}
 	for _, name := range names {

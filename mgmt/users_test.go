@@ -3,6 +3,7 @@ package mgmt
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -105,4 +106,49 @@ func TestTopicPermissions_Created(t *testing.T) {
 	const path = "/api/topic-permissions/%2F/guest"
 	n.want(201, "", "PUT", path, `{"exchange":"amq.topic","write":"","read":""}`)
 	n.want(204, "", "PUT", path, `{"exchange":"amq.direct","write":"","read":""}`)
+}
+
+func TestUsers_TheOnlyAdministratorStays(t *testing.T) {
+	n := newNode(t)
+	n.want(201, "", "PUT", "/api/users/keyless", `{"password_hash":"","tags":"administrator"}`)
+	refused := func(method, path, body string, edits ...edit) {
+		t.Helper()
+		if text := n.want(400, "", method, path, body, edits...).Body.String(); !strings.Contains(text, "no administrator") {
+			t.Errorf("%s %s: %s", method, path, text)
+		}
+	}
+	const demotion = `{"password":"guest","tags":"monitoring"}`
+	refused("PUT", "/api/users/guest", demotion)
+	refused("PUT", "/api/users/guest", `{"password_hash":"","tags":"administrator"}`)
+	n.want(204, "", "PUT", "/api/users/guest", `{"password":"guest","tags":"administrator,impersonator"}`)
+
+	n.addUser("ann", []string{"administrator"})
+	refused("POST", "/api/users/bulk-delete", `{"users":["ann","guest"]}`, as("ann"))
+	n.want(204, "", "PUT", "/api/users/guest", demotion)
+	refused("DELETE", "/api/users/ann", "", as("ann"))
+
+	// The local operator is not stopped, even under the name of the last administrator.
+	asOperator := func(r *http.Request) { *r = *r.WithContext(ForOperator(r.Context(), "ann", "test")) }
+	n.want(204, "", "DELETE", "/api/users/ann", "", as(""), asOperator)
+}
+
+func TestOverview_ChurnOfOtherTenantsIsHidden(t *testing.T) {
+	n := newNode(t)
+	n.apply(meta.PutVhost{Vhost: meta.Vhost{Name: "own"}})
+	n.addUser("tenant", []string{"management"}, "own")
+	n.declareAll("", "theirs")
+	for user, want := range map[string]float64{"guest": 1, "tenant": 0} {
+		var edits []edit
+		if user != "guest" {
+			edits = append(edits, as(user))
+		}
+		var overview struct {
+			Churn map[string]any `json:"churn_rates"`
+		}
+		w := n.want(200, "", "GET", "/api/overview?data_rates_age=60&data_rates_incr=5", "", edits...)
+		err := json.Unmarshal(w.Body.Bytes(), &overview)
+		if err != nil || overview.Churn["queue_created"] != want || overview.Churn["queue_created_details"] == nil {
+			t.Errorf("%s sees %v, %v; want %v created queues", user, overview.Churn, err, want)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 /** The rates at which connections, channels and queues are created and closed. */
 import { html } from '../core/dom.js';
 import { rate } from '../core/format.js';
+import { may } from '../core/session.js';
 import { Chart } from './chart.js';
 import { Fold } from './parts.js';
 import { speed } from './rates.js';
@@ -14,6 +15,7 @@ const churn = [
 
 /** @param {{rates: object}} props the API's churn_rates; nodes have the same keys */
 export function Churn({ rates }) {
+  if (!may.monitor()) return null; // the broker counts churn over all virtual hosts, and sends zeros to other users
   return html`
     <${Fold} id="churn" title="Churn" open=${false}>
       <p class="muted">
