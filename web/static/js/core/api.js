@@ -113,14 +113,20 @@ function reasonOf(text) {
   } catch {
     return text.slice(0, 300);
   }
-  if (Array.isArray(reason)) {
-    return reason.every((x) => typeof x === 'number') ? String.fromCharCode(...reason) : reason.map(word).join(': ');
-  }
+  if (Array.isArray(reason)) return words(reason);
   return unescape(typeof reason === 'string' ? reason : JSON.stringify(reason));
 }
 
-const isCodes = (x) => Array.isArray(x) && x.every((c) => typeof c === 'number');
-const word = (x) => (typeof x === 'string' ? x.replaceAll('_', ' ') : isCodes(x) ? String.fromCharCode(...x) : JSON.stringify(x));
+/** Turns an Erlang term into text. Its strings are lists of bytes, at any depth. @param {*} term @returns {string} */
+function words(term) {
+  if (!Array.isArray(term)) return typeof term === 'string' ? term.replaceAll('_', ' ') : JSON.stringify(term);
+  if (term.every((x) => typeof x === 'number')) return new TextDecoder().decode(Uint8Array.from(term));
+  if (term[0] === 'invalid_regexp') {
+    const [, pattern, [fault, offset]] = term;
+    return `invalid regexp ${typeof pattern === 'string' ? pattern : words(pattern)}: ${words(fault)}, at position ${offset}`;
+  }
+  return term.map(words).join(': ');
+}
 
 const entities = { '&lt;': '<', '&gt;': '>', '&amp;': '&', '&quot;': '"', '&#39;': "'" };
 const unescape = (text) => text.replace(/&(lt|gt|amp|quot|#39);/g, (e) => entities[e]);

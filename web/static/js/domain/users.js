@@ -11,8 +11,20 @@ export const tagWords = [
 
 const consoleTags = ['administrator', 'monitoring', 'policymaker', 'management'];
 
-/** Tags as an array; old brokers sent a single string. @param {string[]|string} tags */
-export const tagList = (tags) => (Array.isArray(tags) ? tags : String(tags || '').split(',')).map((t) => t.trim()).filter(Boolean);
+/** A tag of the operator's own may contain spaces, but beside a known tag a space stands for a comma. @param {string} text */
+function tagsIn(text) {
+  const words = text.split(/\s+/);
+  return tagWords.some(([tag]) => words.includes(tag)) ? words : [text];
+}
+
+/** Tags as an array. @param {string[]|string} tags a user's tags, or the text that a person has typed */
+export const tagList = (tags) => (Array.isArray(tags) ? tags : String(tags || '').split(',').flatMap(tagsIn)).map((t) => t.trim()).filter(Boolean);
+
+/** Names the white space that nobody can see at the ends of a user's name, or returns ''. @param {string} name */
+export function hiddenSpace(name) {
+  const ends = [/^\s/.test(name) && 'begins', /\s$/.test(name) && 'ends'].filter(Boolean);
+  return ends.length > 0 ? `${ends.join(' and ')} with a space` : '';
+}
 
 /** Describes what a set of tags allows. @param {string[]} tags */
 export function allowed(tags) {

@@ -102,5 +102,9 @@ function Close({ connection: c, title }) {
     <//>`;
 }
 
-// An HTTP header may contain only Latin-1.
-const header = (text) => text.replace(/[^\x20-\x7e\xa0-\xff]/g, '?').trim();
+/**
+ * A browser sends each character of a header as one byte, and refuses characters beyond Latin-1. Clients expect UTF-8,
+ * so this returns one character for each byte of that encoding.
+ * @param {string} text
+ */
+const header = (text) => String.fromCharCode(...new TextEncoder().encode(text.replace(/\p{Cc}/gu, ' ').trim()));

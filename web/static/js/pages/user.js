@@ -11,7 +11,7 @@ import { Page, Fold, Loaded, Badge, Note, Card, Facts } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { Form } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
-import { UserFields, userBody, userValues } from '../ui/user-fields.js';
+import { HiddenSpace, UserFields, userBody, userValues } from '../ui/user-fields.js';
 import { Permissions } from '../ui/permissions.js';
 import { confirm, say } from '../ui/dialog.js';
 
@@ -31,7 +31,8 @@ export function UserPage({ name }) {
     run: () => del(at('users', name)), said: `User “${name}” deleted`, next: () => go(href(['users'])),
   });
   return html`
-    <${Page} title=${name} crumbs=${[['Users', '#/users']]} tags=${tags.map((t) => html`<${Badge} tone=${t === 'administrator' ? 'accent' : ''}>${t}<//>`)}
+    <${Page} title=${name} crumbs=${[['Users', '#/users']]}
+      tags=${html`<${HiddenSpace} name=${name} />${tags.map((t) => html`<${Badge} tone=${t === 'administrator' ? 'accent' : ''}>${t}<//>`)}`}
       actions=${html`<button type="button" class="btn danger" onClick=${remove}><${Icon} name="trash" />Delete user</button>`}>
       <${Loaded} poll=${poll}>${(user) => html`
         ${permissions.data?.length === 0 && html`

@@ -4,14 +4,14 @@ import { at } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
-import { limitsOf, tagList } from '../domain/users.js';
+import { hiddenSpace, limitsOf, tagList } from '../domain/users.js';
 import { Page, Card, Badge, Empty } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
 import { Form, Field, Select, Tick } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
 import { ClientURLs } from '../ui/client-urls.js';
 import { useScope } from '../ui/shell.js';
-import { UserFields, userBody, userValues } from '../ui/user-fields.js';
+import { HiddenSpace, UserFields, userBody, userValues } from '../ui/user-fields.js';
 import { say } from '../ui/dialog.js';
 import { GuestNote } from './users-guest.js';
 
@@ -27,8 +27,10 @@ function Access({ user: { vhosts } }) {
 
 const no = html`<span class="muted">no</span>`;
 
+const Name = ({ name }) => html`<a class="strong clip" href=${href(['users', name])}>${name}</a><${HiddenSpace} name=${name} />`;
+
 const columns = [
-  { id: 'name', label: 'Name', fixed: true, by: (u) => u.name, cell: (u) => html`<a class="strong clip" href=${href(['users', u.name])}>${u.name}</a>` },
+  { id: 'name', label: 'Name', fixed: true, by: (u) => u.name, cell: (u) => html`<${Name} name=${u.name} />` },
   { id: 'tags', label: 'Tags', on: true, by: (u) => tagList(u.tags).join(), cell: (u) => html`<${Tags} user=${u} />` },
   { id: 'vhosts', label: 'Can access virtual hosts', on: true, by: (u) => u.vhosts?.length, cell: (u) => html`<${Access} user=${u} />` },
   { id: 'password', label: 'Has password', on: true, by: (u) => !!u.password_hash, cell: (u) => (u.password_hash ? 'yes' : no) },
@@ -60,6 +62,9 @@ function AddUser({ known }) {
   const { on } = edit;
   const [added, setAdded] = useState(null);
   const exists = Boolean(edit.base);
+  const nameFault = exists
+    ? 'This user exists: its password and tags would be replaced'
+    : hiddenSpace(name) && `This name ${hiddenSpace(name)}, so it would look like “${name.trim()}”`;
   const send = async () => {
     const grants = !exists && f.vhost !== '';
     // One request creates the user and its permissions, so a failure leaves neither.
@@ -75,9 +80,10 @@ function AddUser({ known }) {
     : 'A client can connect only to a virtual host that its user has access to.';
   return html`
     <${Card} title="Add a user">
-      <${Form} send=${send} button=${exists ? 'Replace user' : 'Add user'} danger=${exists} label="Add a user">
+      <${Form} send=${send} button=${exists ? 'Replace user' : 'Add user'} danger=${exists} label="Add a user"
+        disabled=${!exists && hiddenSpace(name) !== ''}>
         <${Field} label="Username" value=${f.name} set=${setName} required autocomplete="off"
-          fault=${exists ? 'This user exists: its password and tags would be replaced' : ''} />
+          fault=${nameFault} />
         <${UserFields} values=${f} on=${on} />
         ${!exists && html`
           <${Select} label="Access to virtual host" value=${f.vhost} set=${on('vhost')} options=${[['', 'None yet'], ...vhosts]} hint=${hint} />`}

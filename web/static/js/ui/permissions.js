@@ -8,6 +8,7 @@ import { exchangeLabel } from '../core/format.js';
 import { SmallTable } from './table.js';
 import { Fold, Empty, Loaded } from './parts.js';
 import { Form, Field, Select } from './forms.js';
+import { HiddenSpace } from './user-fields.js';
 import { Conflict, useEdit } from './edit.js';
 import { confirm, say } from './dialog.js';
 import { useVhosts, useNames } from './choices.js';
@@ -18,9 +19,11 @@ const patterns = [pattern('configure', 'Configure'), pattern('write', 'Write'), 
 const action = (run) => ({
   id: 'act', label: '', act: true, cell: (p) => html`<button type="button" class="btn danger small" onClick=${() => run(p)}>Clear</button>`,
 });
+const userCell = (p) => html`<a class="strong" href=${href(['users', p.user])}>${p.user}</a><${HiddenSpace} name=${p.user} />`;
+
 const subject = (of) => (of === 'user'
   ? { id: 'vhost', label: 'Virtual host', by: (p) => p.vhost, cell: (p) => html`<a class="strong" href=${href(['vhosts', p.vhost])}>${p.vhost}</a>` }
-  : { id: 'user', label: 'User', by: (p) => p.user, cell: (p) => html`<a class="strong" href=${href(['users', p.user])}>${p.user}</a>` });
+  : { id: 'user', label: 'User', by: (p) => p.user, cell: userCell });
 
 const exchange = { id: 'exchange', label: 'Exchange', cell: (p) => exchangeLabel(p.exchange) };
 
@@ -65,7 +68,7 @@ function Other({ of, value, set }) {
   const users = usePoll(of === 'vhost' ? '/users?columns=name' : null, { once: true });
   const names = of === 'user' ? vhosts : (users.data || []).map((u) => u.name);
   if (of === 'vhost' && !value && names.length) set(names[0]);
-  return html`<${Select} label=${of === 'user' ? 'Virtual host' : 'User'} value=${value} set=${set} options=${names} />`;
+  return html`<${Select} label=${of === 'user' ? 'Virtual host' : 'User'} value=${value} set=${set} options=${names.map((n) => [n, n === n.trim() ? n : `“${n}”`])} />`;
 }
 
 const whose = (of, name, other) => (of === 'user' ? [other, name] : [name, other]);
