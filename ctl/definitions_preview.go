@@ -45,6 +45,9 @@ func (c *call) tryImport(route string, file []byte) error {
 	for _, line := range plan.Queues {
 		fmt.Fprintf(c.Out, "  set     %s\n", line)
 	}
+	for _, line := range preview.Links {
+		fmt.Fprintf(c.Out, "  start   %s\n", line)
+	}
 	c.warnOf(&preview, nil)
 	return c.say("This was a dry run, so nothing has changed.")
 }

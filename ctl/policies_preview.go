@@ -14,6 +14,7 @@ const previewTimeout = 10 * time.Second
 // changePreview is the part of the node's preview of a change that a command prints.
 type changePreview struct {
 	Warnings []string
+	Links    []string
 	Notes    []struct{ Reason, Text string }
 	Fixes    []struct {
 		Text   string

@@ -138,6 +138,26 @@ func DiscardedUpstreams(x *meta.Exchange, before, after *meta.View, was, is *pol
 	return names
 }
 
+// Source is where a federation link gets its messages.
+type Source struct {
+	Upstream        string
+	Place           string // see link.URI.Place
+	Exchange, Queue string // "" for the name of the downstream exchange or queue
+}
+
+// Sources returns the sources of the links that a policy gives to an exchange or a queue. p may be nil.
+func Sources(view *meta.View, p *policy.Policy) (sources []Source) {
+	if p == nil {
+		return nil
+	}
+	for _, u := range upstreamsOf(view, p) {
+		if u.refusal == nil && len(u.uris) > 0 {
+			sources = append(sources, Source{u.name, u.uris[0].Place(), u.exchange, u.queue})
+		}
+	}
+	return sources
+}
+
 func queueLinks(d broker.LinkDefinitions) (specs []broker.LinkSpec) {
 	m := newMatcher(d)
 	if len(m.byPolicy) == 0 {

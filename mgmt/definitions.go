@@ -140,5 +140,8 @@ func importError(err error) error {
 	if bad := (*policy.InvalidError)(nil); errors.As(at.Err, &bad) {
 		return badRequest("%s", validationFailed(bad.Faults)+fmt.Sprintf(" (%s)", at.Object))
 	}
+	if at.LacksVhost() {
+		return badRequest("%s. If the file is the export of one virtual host, choose the virtual host to import it into.", at.Error())
+	}
 	return badRequest("%s", at.Error())
 }

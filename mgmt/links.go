@@ -200,5 +200,5 @@ func shovelParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	if err := shovel.Validate(c.path("name"), value); err != nil {
 		return nil, err
 	}
-	return []meta.Command{c.storeCommand(value)}, nil
+	return []meta.Command{meta.PutParameter{Parameter: c.parameterWith(shovel.Kind, value)}}, nil
 }

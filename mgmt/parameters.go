@@ -127,10 +127,15 @@ var components = map[string]component{
 
 // storeCommand returns the command that stores a parameter's value.
 func (c *call) storeCommand(value any) meta.Command {
-	return meta.PutParameter{Parameter: meta.Parameter{
-		Vhost: c.path("vhost"), Component: c.path("component"), Name: c.path("name"),
+	return meta.PutParameter{Parameter: c.parameterWith(c.path("component"), value)}
+}
+
+// parameterWith returns the parameter of a link, with the virtual host and the name in the path.
+func (c *call) parameterWith(component string, value any) meta.Parameter {
+	return meta.Parameter{
+		Vhost: c.path("vhost"), Component: component, Name: c.path("name"),
 		Value: []byte(shape.FromAny(policy.Normalise(value)).JSON()),
-	}}
+	}.InOwnVhost()
 }
 
 // invalid returns a validation error with a single message.
@@ -173,18 +178,26 @@ func putParameter(c *call) error {
 	return c.created(!exists)
 }
 
-// applyParameter is like apply. The caller must have access to every virtual host that a link enters without a password.
+// applyParameter is like apply, and checks the virtual hosts that a link enters.
 func (c *call) applyParameter(command meta.Command) error {
 	put, is := command.(meta.PutParameter)
 	if !is {
 		return c.apply(command)
 	}
-	for _, vhost := range broker.LocalVhosts(&put.Parameter) {
+	if err := c.checkLocalVhosts(&put.Parameter); err != nil {
+		return err
+	}
+	return c.s.broker.PutCheckedParameter(c.requester(), put.Parameter)
+}
+
+// checkLocalVhosts requires that the caller has access to every virtual host that a link enters without a password.
+func (c *call) checkLocalVhosts(p *meta.Parameter) error {
+	for _, vhost := range broker.LocalVhosts(p) {
 		if !c.mayEnter(vhost) {
 			return invalid(`user "` + c.user.Name + `" may not connect to vhost "` + vhost + `"`)
 		}
 	}
-	return c.s.broker.PutCheckedParameter(c.requester(), put.Parameter)
+	return nil
 }
 
 // commands validates a value and returns the commands that set it.

@@ -36,6 +36,7 @@ var previewedRoutes = map[string]string{
 	"POST /api/preview/policies/{vhost}/{name}":          "PUT /api/policies/{vhost}/{name}",
 	"POST /api/preview/operator-policies/{vhost}/{name}": "PUT /api/operator-policies/{vhost}/{name}",
 	"POST /api/preview/queues/{vhost}/{queue}/arguments": "PATCH /api/queues/{vhost}/{queue}/arguments",
+	"POST /api/preview/shovels/{vhost}/{name}":           "PUT /api/parameters/{component}/{vhost}/{name}",
 	transferPreviewRoute:                                 "POST /api/queues/{vhost}/{queue}/transfers",
 	"POST /api/preview/definitions":                      "POST /api/definitions",
 	"POST /api/preview/definitions/{vhost}":              "POST /api/definitions/{vhost}",
@@ -45,6 +46,7 @@ var changePreviewSchema = resourceSchema{
 	name: "ChangePreview",
 	shown: []input{
 		{name: "warnings", kind: "array", doc: "A sentence for each way in which the change costs replicas or messages", required: true},
+		{name: "links", kind: "array", doc: "Sentences about the shovels and federation links that the change starts"},
 		{name: "queues", kind: "object", doc: "The number of queues that are matched and governed, and the number with each effect", required: true},
 		{name: "exchanges", kind: "object", doc: "The same for exchanges", required: true},
 		{name: "filtered_count", kind: "integer", doc: "The number of items on all pages", required: true},
@@ -144,7 +146,7 @@ func (c *call) previewChange(change preview.Change) error {
 	entries, total := p.Entries((page.number-1)*page.size, page.size, effects...)
 	return c.item(obj(
 		m("warnings", strs(p.Warnings())), m("notes", marshalled(p.Notes())), m("fixes", marshalled(p.Fixes(c.try))),
-		m("queues", previewTotals(&p.Queues)), m("exchanges", previewTotals(&p.Exchanges)),
+		m("links", strs(p.StartedLinks())), m("queues", previewTotals(&p.Queues)), m("exchanges", previewTotals(&p.Exchanges)),
 		m("filtered_count", integer(total)), m("page", integer(page.number)), m("page_size", integer(page.size)),
 		m("page_count", integer((total+page.size-1)/page.size)), m("items", of(previewItems(entries))),
 	))

@@ -17,7 +17,7 @@ func previewQueueDeletion(c *call) error {
 	if err := a.MayConfigure("queue", q.Name); err != nil {
 		return err
 	}
-	return c.previewDeletion(meta.DeleteQueue{Vhost: q.Vhost, Name: q.Name})
+	return c.previewDeletion(meta.DeleteQueue{Vhost: q.Vhost, Name: q.Name}, nil)
 }
 
 // previewExchangeDeletion handles POST /api/preview/exchanges/{vhost}/{exchange}/deletion.
@@ -33,7 +33,7 @@ func previewExchangeDeletion(c *call) error {
 	if err := a.MayConfigure("exchange", x.Name); err != nil {
 		return err
 	}
-	return c.previewDeletion(meta.DeleteExchange{Vhost: x.Vhost, Name: x.Name})
+	return c.previewDeletion(meta.DeleteExchange{Vhost: x.Vhost, Name: x.Name}, x)
 }
 
 // previewUnbinding handles POST /api/preview/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}/deletion.
@@ -49,13 +49,14 @@ func previewUnbinding(c *call) error {
 	if err := a.MayBind(*b); err != nil {
 		return err
 	}
-	return c.previewDeletion(meta.Unbind{Binding: *b})
+	return c.previewDeletion(meta.Unbind{Binding: *b}, nil)
 }
 
-func (c *call) previewDeletion(command meta.Command) error {
+// previewDeletion responds with the preview of a command. x is the exchange that the command deletes, or nil.
+func (c *call) previewDeletion(command meta.Command, x *meta.Exchange) error {
 	trial, err := c.try(command)
 	if err != nil {
 		return err
 	}
-	return c.previewChange(preview.Change{Trial: trial, Vhosts: []string{c.path("vhost")}, Deletes: true})
+	return c.previewChange(preview.Change{Trial: trial, Vhosts: []string{c.path("vhost")}, Deletes: true, DeletedExchange: x})
 }

@@ -82,6 +82,8 @@ var rights = []struct{ who, method, path, body string }{
 	{policymakers, "DELETE", "/policies/%2F/p", ""},
 	{policymakers, "PUT", "/parameters/federation-upstream-set/%2F/set", `{"value":[]}`},
 	{policymakers, "DELETE", "/parameters/federation-upstream-set/%2F/set", ""},
+	{policymakers, "POST", "/preview/shovels/%2F/none", `{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://"}}`},
+	{policymakers, "POST", "/preview/shovels/%2F/none/deletion", ""},
 	{policymakers, "DELETE", "/shovels/vhost/%2F/none", ""},
 	{policymakers, "DELETE", "/shovels/vhost/%2F/none/restart", ""},
 	{policymakers, "DELETE", "/federation-links/vhost/%2F/none/amqpd@1/restart", ""},

@@ -176,6 +176,8 @@ var routes = []route{
 	{"POST", "/api/preview/operator-policies/{vhost}/{name}/deletion", administrator, 0, operatorPolicies.previewDelete, "What deleting the operator policy would do; not in RabbitMQ"},
 	{"POST", "/api/preview/queues/{vhost}/{queue}/arguments", vhostLogin, 0, previewArguments, "What changing the queue's arguments would do; not in RabbitMQ"},
 	{"POST", "/api/preview/queues/{vhost}/{queue}/transfers", vhostLogin, jsonIn, onSourceNode(previewTransfer), "How many messages a transfer would take, where they would go and what could drop them there; not in RabbitMQ"},
+	{"POST", "/api/preview/shovels/{vhost}/{name}", policies, 0, previewShovel, "What setting this shovel would start and discard; not in RabbitMQ"},
+	{"POST", "/api/preview/shovels/{vhost}/{name}/deletion", policies, 0, previewShovelDeletion, "The messages that deleting the shovel would discard; not in RabbitMQ"},
 	{"POST", "/api/preview/queues/{vhost}/{queue}/deletion", vhostLogin, 0, previewQueueDeletion, "Which queues would lose their dead-letter route without this queue; not in RabbitMQ"},
 	{"POST", "/api/preview/exchanges/{vhost}/{exchange}/deletion", vhostLogin, 0, previewExchangeDeletion, "The same for an exchange; not in RabbitMQ"},
 	{"POST", "/api/preview/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}/deletion", vhostLogin, 0, previewUnbinding, "The same for a binding; not in RabbitMQ"},

@@ -71,15 +71,23 @@ func shovelOf(q *meta.Queue) string {
 	return name
 }
 
-// earlierBacklogs returns the backlogs that the shovel has had before it was changed. A queue that does not name the virtual host
-// of its shovel counts only if no other virtual host has a shovel of the same name.
-func (r *run) earlierBacklogs() (queues []*meta.Queue) {
-	if r.parameter == nil || (r.fromExchange() && r.backlogName() == "") { // see orphanedBacklogs
+// earlierBacklogs returns the backlogs that the shovel has had before it was changed.
+func (r *run) earlierBacklogs() []*meta.Queue {
+	if r.parameter == nil || r.hasExclusiveBacklog() { // see orphanedBacklogs
 		return nil
 	}
-	view, namesakes := r.b.Definitions(), 0
+	return slices.DeleteFunc(Backlogs(r.b.Definitions(), r.l.Vhost, r.l.Name), func(q *meta.Queue) bool { return q.Name == r.backlogName() })
+}
+
+// hasExclusiveBacklog reports whether the shovel's backlog ends with its connection to the source.
+func (c config) hasExclusiveBacklog() bool { return c.fromExchange() && c.backlogName() == "" }
+
+// Backlogs returns the durable backlog queues of a dynamic shovel, which are deleted with it. A queue that does not name the
+// virtual host of its shovel counts only if no other virtual host has a shovel of the same name.
+func Backlogs(view *meta.View, vhost, name string) (queues []*meta.Queue) {
+	namesakes := 0
 	for v := range view.Vhosts() {
-		_, exists := view.Parameter(v.Name, Kind, r.l.Name)
+		_, exists := view.Parameter(v.Name, Kind, name)
 		if exists {
 			namesakes++
 		}
@@ -87,15 +95,15 @@ func (r *run) earlierBacklogs() (queues []*meta.Queue) {
 			if !strings.HasPrefix(q.Name, backlogPrefix) {
 				break
 			}
-			if shovelOf(q) == r.l.Name && q.Name != r.backlogName() {
+			if shovelOf(q) == name {
 				queues = append(queues, q)
 			}
 		}
 	}
 	return slices.DeleteFunc(queues, func(q *meta.Queue) bool {
 		mark, isMarked := q.Arguments.Get(argShovelVhost)
-		vhost, _ := mark.Str()
-		return (isMarked && vhost != r.l.Vhost) || (!isMarked && namesakes > 1)
+		marked, _ := mark.Str()
+		return (isMarked && marked != vhost) || (!isMarked && namesakes > 1)
 	})
 }
 
@@ -133,7 +141,7 @@ func orphanedBacklogs(view *meta.View, defined []broker.LinkSpec) (orphans []bro
 	for _, spec := range defined {
 		c := spec.Config.(config)
 		used[c.backlogName()], exists[spec.Name] = true, true
-		if c.definition == nil || (c.fromExchange() && c.backlogName() == "") {
+		if c.definition == nil || c.hasExclusiveBacklog() {
 			keeps[spec.Name] = true
 		}
 		if c.backlogName() != "" && !c.hasBoundBacklog(view) {

@@ -162,6 +162,9 @@ func parse(name string, value map[string]any, predeclared bool) (*definition, er
 			d.ackMode = link.OnPublish
 		}
 	}
+	if d.deleteAfter == never && d.lifetime == 0 && d.feedsItself() {
+		r.fault("The source and the destination are the same queue, so the messages would circle without end")
+	}
 	if d.dest.address != "" {
 		d.overlay, d.annotations = r.overlay(), r.table("dest-message-annotations")
 	}
@@ -175,6 +178,20 @@ func parse(name string, value map[string]any, predeclared bool) (*definition, er
 		return nil, &policy.InvalidError{Faults: faults}
 	}
 	return d, nil
+}
+
+// feedsItself reports whether the shovel publishes to the very queue that it consumes, whichever of its URIs it connects to.
+func (d *definition) feedsItself() bool {
+	target := d.dest.queue
+	if d.dest.exchange != nil && *d.dest.exchange == "" {
+		target = d.dest.key
+	}
+	sameQueue := d.src.queue != nil && target != nil && *d.src.queue == *target
+	sameAddress := d.src.address != "" && d.src.address == d.dest.address
+	if (!sameQueue && !sameAddress) || len(d.src.uris) == 0 || len(d.dest.uris) == 0 {
+		return false
+	}
+	return !slices.ContainsFunc(slices.Concat(d.src.uris, d.dest.uris), func(u link.URI) bool { return !u.SamePlace(d.src.uris[0]) })
 }
 
 // reader reads the keys of a value. It skips those of a wrong type, which link.Faults has reported.

@@ -91,7 +91,7 @@ func specOf(name string, c config) broker.LinkSpec {
 	spec := broker.LinkSpec{Name: name, Parameter: c.parameter}
 	if c.definition != nil {
 		spec.Details = c.details()
-		spec.Exclusive = c.fromExchange() && c.backlogName() == ""
+		spec.Exclusive = c.hasExclusiveBacklog()
 	}
 	spec.Config = c
 	return spec

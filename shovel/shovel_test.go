@@ -42,6 +42,23 @@ func TestValidate(t *testing.T) {
 	}
 }
 
+func TestValidate_RefusesALoop(t *testing.T) {
+	for keys, loops := range map[string]bool{
+		`"src-uri":"amqp://","dest-uri":"amqp:///%2F","dest-queue":"q"`:                               true,
+		`"src-uri":"amqp://a:b@h","dest-uri":"amqp://h:5672","dest-queue":"q"`:                        true,
+		`"src-uri":"amqp://","dest-uri":"amqp://","dest-exchange":"","dest-exchange-key":"q"`:         true,
+		`"src-uri":"amqp://","dest-uri":"amqp:///other","dest-queue":"q"`:                             false,
+		`"src-uri":"amqp://","dest-uri":"amqp://h","dest-queue":"q"`:                                  false,
+		`"src-uri":"amqp://","dest-uri":"amqp://","dest-queue":"q","src-delete-after":"queue-length"`: false,
+	} {
+		value, _ := decodeObject([]byte(`{"src-queue":"q",` + keys + "}"))
+		err := Validate("s", value)
+		if (err != nil) != loops || (loops && !strings.Contains(inWords(err), "the same queue")) {
+			t.Errorf("%s: %v", keys, err)
+		}
+	}
+}
+
 func TestParseStatic_RefusesBadDeclarations(t *testing.T) {
 	for _, declarations := range []string{`1`, `[1]`, `[{"method":"queue.delete"}]`, `[{"method":"queue.bind","colour":1}]`} {
 		if _, err := ParseStatic(`{"s":{"src-uri":"amqp://","dest-uri":"amqp://","src-queue":"q","src-declarations":` + declarations + `}}`); err == nil {

@@ -42,6 +42,9 @@ type ImportError struct {
 	Err error
 }
 
+// LacksVhost reports whether the item names no virtual host, as in the export of a single one.
+func (e *ImportError) LacksVhost() bool { return e.Field == "vhost" && errors.Is(e.Err, errMissing) }
+
 // maxObject is the maximum length of Object in an error message, in bytes.
 const maxObject = 512
 

@@ -210,7 +210,7 @@ func (im *importer) parameter(it *item) []Command {
 		}
 		return commands
 	case "shovel", "federation-upstream", "federation-upstream-set":
-		return []Command{PutParameter{p}}
+		return []Command{PutParameter{p.InOwnVhost()}}
 	}
 	im.withoutEffect(it, "component %s", p.Component)
 	return []Command{PutParameter{p}}

@@ -3,6 +3,8 @@ package meta
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
+	"regexp"
 )
 
 // Parameter is a runtime parameter that configures a component in a virtual host. Policies, operator
@@ -17,6 +19,32 @@ func (p *Parameter) code(c *coder) {
 	c.str(&p.Component)
 	c.str(&p.Name)
 	c.bytes((*[]byte)(&p.Value))
+}
+
+// ownVhostURI matches a JSON string with a URI that has no host and the query own_vhost=true.
+var ownVhostURI = regexp.MustCompile(`"amqp://(/[^"?]*)?\?own_vhost=true"`)
+
+// InOwnVhost returns the parameter of a link with its own virtual host in each URI that has the query own_vhost=true.
+//
+// A shovel's URI cannot say "the virtual host that I am in": amqp:// means "/". So a shovel that is exported from prod and
+// imported into staging would go on reading from prod. The query asks for a new path whenever the shovel is stored. The
+// stored URI is an ordinary one, which also works on a broker that ignores the query.
+func (p Parameter) InOwnVhost() Parameter {
+	p.Value = ownVhostURI.ReplaceAllLiteral(p.Value, []byte(`"amqp:///`+percentEncoded(p.Vhost)+`?own_vhost=true"`))
+	return p
+}
+
+// percentEncoded returns a name as a segment of a URI's path. This package may not import net/url.
+func percentEncoded(name string) string {
+	var encoded []byte
+	for _, c := range []byte(name) {
+		if ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9') || c == '-' || c == '_' || c == '.' {
+			encoded = append(encoded, c)
+		} else {
+			encoded = fmt.Appendf(encoded, "%%%02X", c)
+		}
+	}
+	return string(encoded)
 }
 
 func lessParameter(a, b *Parameter) bool {

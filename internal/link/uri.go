@@ -40,6 +40,19 @@ type secrets struct{ password, keyPassword string }
 // Local reports whether the URI names this node, to which a link connects without a socket or password.
 func (u URI) Local() bool { return u.Host == "" }
 
+// SamePlace reports whether two URIs name the same virtual host at the same address.
+func (u URI) SamePlace(other URI) bool {
+	return u.address() == other.address() && u.Vhost == other.Vhost && u.hostname == other.hostname
+}
+
+// Place names the virtual host and the broker for a person.
+func (u URI) Place() string {
+	if u.Local() {
+		return "the virtual host “" + u.Vhost + "” of this cluster"
+	}
+	return "the virtual host “" + u.Vhost + "” at " + u.address()
+}
+
 // InVhost returns the URI with vhost as its virtual host, unless it names one.
 func (u URI) InVhost(vhost string) URI {
 	if u.path == "" || u.path == "/" {

@@ -3,6 +3,7 @@
 //
 //	command ─► broker.Trial ─► Of ─► Preview ─► Warnings, Notes   sentences for a person    words.go, loss_words.go, links.go
 //	           a scratch copy         │          Entries           a page of the details     entry.go
+//	                                  │          StartedLinks      shovels and federation    links.go, shovels.go
 //	                                  └────────► Fixes             better policies           fixes.go
 //	transfer ─► broker.Agent.TryTransfer ─► OfTransfer             destinations and losses   transfer.go
 //

@@ -14,6 +14,9 @@ func (l *loss) sentence(g *group) string {
 		text := fmt.Sprintf("%s will lose %d of %s %d replicas", g, l.from-l.to, its, l.from)
 		return text + either(l.to == 1, ", and will no longer survive the loss of a node.", ".")
 	}
+	if l.shovel != "" {
+		return l.backlogSentence(g)
+	}
 	subject, text := g.String(), ""
 	if g.exchanges > 0 {
 		subject = either(one, "The exchange ", "The exchanges ") + subject

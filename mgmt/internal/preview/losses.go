@@ -18,7 +18,8 @@ type loss struct {
 	effect   Effect // DropsMessages, LosesReplicas or MayDropMessages
 	from, to int    // replicas
 	importplan.Risk
-	unknown bool // the queue's leader has not said what it holds
+	unknown bool   // the queue's leader has not said what it holds
+	shovel  string // if not "", the queue is a backlog that is deleted with this shovel
 }
 
 func (o *object) addLoss(l loss) {

@@ -59,6 +59,8 @@ type Change struct {
 	Command meta.Command
 	// Deletes means that the change deletes queues, exchanges or bindings, which can cut the routes of objects that do not change.
 	Deletes bool
+	// DeletedExchange is the exchange, if the change is the deletion of one.
+	DeletedExchange *meta.Exchange
 	// Counts returns what a queue holds, or false if its leader has not said so. It may be nil, to leave out the effects on messages.
 	Counts func(*meta.Queue) (broker.QueueCounts, bool)
 }
@@ -126,6 +128,7 @@ func Of(c Change) *Preview {
 			}
 		}
 	}
+	p.addDeletedBacklogs()
 	var byEffect [effectCount][]object
 	for _, list := range [][]object{p.objects, exchanges} {
 		for i := range list {

@@ -62,7 +62,9 @@ func (g *grouping[K]) add(key K, o *object) {
 
 // Warnings returns a sentence for each way in which the change costs replicas or messages, the worst first. A client should
 // ask before it makes a change that has any.
-func (p *Preview) Warnings() []string { return append(p.warnings(MayDropMessages), p.endedLinks()...) }
+func (p *Preview) Warnings() []string {
+	return append(p.warnings(MayDropMessages), slices.Concat(p.endedLinks(), p.endedBacklogs())...)
+}
 
 // warnings returns the warnings about an effect, and about all that are worse.
 func (p *Preview) warnings(mildest Effect) []string {
@@ -114,7 +116,7 @@ func (p *Preview) placed(vhost, sentence string) string {
 	return p.within(vhost) + sentence
 }
 
-// Note explains why a policy does not apply to some objects that it matches, or why an import leaves some objects unchanged.
+// Note explains why a policy does not apply to some objects that it matches, or what an import leaves out, or who uses an exchange.
 type Note struct {
 	Reason    string   `json:"reason"`
 	Policy    string   `json:"policy,omitempty"`
@@ -127,7 +129,7 @@ type Note struct {
 
 // Notes names what an import leaves unchanged, and explains the effect NotGoverned. There is one note for all objects that have the same reason.
 func (p *Preview) Notes() []Note {
-	all, notes := p.obstacles(), append(p.renamingNotes(), p.existingNotes()...)
+	all, notes := p.obstacles(), append(p.renamingNotes(), slices.Concat(p.existingNotes(), p.skippedBindingNotes(), p.inUseNotes())...)
 	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
 		notes = append(notes, p.note(k, all.groups[k]))
 	}

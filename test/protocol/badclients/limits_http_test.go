@@ -101,6 +101,8 @@ var requests = map[string]string{
 	"POST /api/preview/policies/{vhost}/{name}/deletion":          emptyBody,
 	"POST /api/preview/operator-policies/{vhost}/{name}/deletion": emptyBody,
 	"POST /api/preview/queues/{vhost}/{queue}/arguments":          `{"arguments":{"x-a":$deep}}`,
+	"POST /api/preview/shovels/{vhost}/{name}":                    `{"value":$deep}`,
+	"POST /api/preview/shovels/{vhost}/{name}/deletion":           emptyBody,
 	"POST /api/preview/queues/{vhost}/{queue}/deletion":           emptyBody,
 	"POST /api/preview/exchanges/{vhost}/{exchange}/deletion":     emptyBody,
 	"POST /api/upgrade/finalize":                                  emptyBody,

@@ -71,6 +71,20 @@ function detailsOf(plan) {
   return lines.length > 0 ? lines : ['Nothing changes'];
 }
 
+/** Says what an import has left out. @param {{notes: {reason: string, count: number}[]}} preview */
+function outcomeOf({ notes }) {
+  const skipped = notes.filter((n) => n.reason === 'skipped').reduce((sum, n) => sum + n.count, 0);
+  const exceptions = [
+    notes.some((n) => n.reason === 'exists') && 'queues or exchanges that exist with other properties',
+    skipped > 0 && plural(skipped, 'skipped binding'),
+  ].filter(Boolean);
+  return exceptions.length > 0 ? `Definitions imported, except for ${exceptions.join(', and ')}` : 'Definitions imported';
+}
+
+/** The items in the export of one virtual host do not name it. @param {Record<string,*>} holds the parsed file */
+const isOfOneVhost = (holds) => ['policies', 'parameters', 'queues', 'exchanges', 'bindings']
+  .some((key) => Array.isArray(holds[key]) && holds[key].some((item) => item?.vhost === undefined));
+
 function Upload({ options }) {
   const [f, on] = useForm({ vhost: '' });
   const [file, setFile] = useState(null);
@@ -95,7 +109,7 @@ function Upload({ options }) {
     lost: plan.updates.some((u) => u.startsWith('user ')) ? ['existing users get the file’s password and tags'] : [],
     word: preview.warnings.length > 0 ? 'discard' : undefined,
     run: () => post(change.path, change.body),
-    said: preview.notes.some((n) => n.reason === 'exists') ? 'Definitions imported, except for queues or exchanges that exist with other properties' : 'Definitions imported',
+    said: outcomeOf(preview),
     next: () => {
       setFile(null);
       input.current.value = '';
@@ -117,6 +131,9 @@ function Upload({ options }) {
         <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${options} />
         ${file?.fault && html`<div class="wide">
           <${Note} tone="bad" title="This file is not JSON">${file.fault}. The node also accepts comments, trailing commas and UTF-16, so the upload may still work.<//>
+        </div>`}
+        ${file && f.vhost === '' && isOfOneVhost(file.holds) && html`<div class="wide">
+          <${Note} tone="warn" title="Choose a virtual host">This file does not say which virtual host its objects belong to.<//>
         </div>`}
         ${found.length > 0 && html`<div class="wide"><${Note} title="In this file">${found.join(', ')}.<//></div>`}
       <//>

@@ -1,6 +1,6 @@
 /** One exchange: its rates, bindings, publishing, deletion. */
 import { html } from '../core/dom.js';
-import { at, query } from '../core/api.js';
+import { at, get, query } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { may } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
@@ -14,7 +14,8 @@ import { Features, Explained, PolicyBadges } from '../ui/features.js';
 import { Bindings, BindExchange } from '../ui/bindings.js';
 import { Breakdown } from '../ui/breakdown.js';
 import { Publish } from '../ui/publish.js';
-import { confirm } from '../ui/dialog.js';
+import { attempt, useOneAtATime } from '../ui/dialog.js';
+import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
 import { Partitions } from './super-stream.js';
 
@@ -28,15 +29,17 @@ export function ExchangePage({ vhost, name }) {
   const to = usePoll(isDefault ? null : `${path}/bindings/destination`);
   const x = poll.data;
   const title = isDefault ? exchangeLabel('') : name;
-  const remove = () => confirm({
+  const deletion = { path: `${path}/deletion` };
+  const bindings = async () => (await get(`${path}/bindings/source`)).length + (await get(`${path}/bindings/destination`)).length;
+  const remove = useOneAtATime(() => attempt(async () => confirmChange(deletion, await previewOf(deletion), {
     title: `Delete the exchange “${title}”?`, action: 'Delete exchange',
     lost: [
-      `the exchange in the virtual host “${vhost}”`, from.data && to.data ? plural(from.data.length + to.data.length, 'binding') : 'all its bindings',
+      `the exchange in the virtual host “${vhost}”`, plural(await bindings(), 'binding'),
       ...(x?.messages_delayed ? [plural(x.messages_delayed, 'delayed message')] : []),
       'publishers that use it get an error and their channel is closed',
     ],
     run: () => del(path), said: `Exchange “${title}” deleted`, next: () => go(href(['exchanges'])),
-  });
+  })));
   return html`
     <${Page} title=${title} crumbs=${[['Exchanges', '#/exchanges'], [vhost, href(['exchanges'])]]}
       tags=${x && html`<${Badge}>${x.type}<//><${Features} object=${x} />`} actions=${html`

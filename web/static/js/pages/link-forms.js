@@ -5,6 +5,7 @@ import { usePoll } from '../core/poll.js';
 import { Form, Field, Select, Tick } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
 import { say } from '../ui/dialog.js';
+import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { useScope } from '../ui/shell.js';
 
 /** @type {[string, string][]} */
@@ -14,11 +15,30 @@ const uriHint = 'amqp://user:password@host/vhost; separate several with spaces';
 const uris = (text) => (/\s/.test(text.trim()) ? text.trim().split(/\s+/) : text.trim());
 const whole = { type: 'number', min: 0, step: 1, inputmode: 'numeric' };
 
+// An empty URI is stored as this one. The broker fills in the shovel's virtual host, and does so again at each import.
+const ownVhost = 'amqp://?own_vhost=true';
+/** @param {string} uri */
+const isOwnVhost = (uri) => /^amqp:\/\/(\/[^?\s]*)?\?own_vhost=true$/.test(uri);
+
 // numbers returns the filled fields among keys, as numbers.
 const numbers = (f, ...keys) => Object.fromEntries(keys.filter((key) => f[key] !== '').map((key) => [key, Number(f[key])]));
 
 // textsOf returns some keys of a parameter's value as the texts of fields. Several URIs are separated by spaces.
 const textsOf = (value, ...keys) => Object.fromEntries(keys.map((key) => [key, [value[key] ?? ''].flat().join(' ')]));
+
+const keptBacklog = 'Messages that wait in its queue amqpd.shovel.… are kept';
+
+/**
+ * Saves a changed shovel, and first asks if the restart would discard messages.
+ * @param {import('../ui/change-preview.js').Change} change @param {() => Promise<void>} save
+ * @returns {Promise<boolean>} whether it was saved
+ */
+async function replaceShovel(change, save) {
+  const preview = await previewOf(change);
+  if (preview.warnings.length === 0) return save().then(() => true);
+  const question = { title: 'Change this shovel?', action: 'Change shovel', run: save };
+  return (await confirmChange(change, preview, question)).done;
+}
 
 /**
  * Holds what both forms share: the virtual host, the name and the connection's options.
@@ -39,12 +59,15 @@ function useParameter(component, valuesOf, shown) {
   const store = async (value, noun) => {
     const others = Object.entries(edit.base?.value ?? {}).filter(([key]) => key !== 'reconnect-delay' && !shown.test(key));
     const all = { ...Object.fromEntries(others), ...value, 'ack-mode': f['ack-mode'], ...numbers(f, 'reconnect-delay') };
-    await edit.save(at('parameters', component, vhost, name), { value: all });
+    const save = () => edit.save(at('parameters', component, vhost, name), { value: all });
+    if (component === 'shovel' && edit.base) {
+      if (!await replaceShovel({ path: at('shovels', vhost, name), body: { value: all } }, save)) return;
+    } else await save();
     say(`${noun} ${edit.base ? 'updated' : 'added'}`);
     setName('');
     edit.restart();
   };
-  const hint = edit.base && 'This name exists, and will be replaced';
+  const hint = edit.base && `This name exists, and will be replaced${component === 'shovel' ? `. ${keptBacklog}` : ''}`;
   const identity = (label) => html`
     ${scope.several && html`<${Select} label="Virtual host" value=${vhost} set=${setVhost} options=${scope.vhosts} />`}
     <${Field} label=${label} value=${name} set=${setName} required hint=${hint} wide=${!scope.several} />
@@ -58,8 +81,9 @@ function useParameter(component, valuesOf, shown) {
 
 function endValues(value, side) {
   const [kind] = kinds.find(([k]) => value[`${side}-${k}`] !== undefined) ?? kinds[0];
+  const uri = textsOf(value, `${side}-uri`)[`${side}-uri`];
   return {
-    ...textsOf(value, `${side}-uri`), [`${side}-kind`]: kind, [`${side}-name`]: value[`${side}-${kind}`] ?? '',
+    [`${side}-uri`]: isOwnVhost(uri) ? '' : uri, [`${side}-kind`]: kind, [`${side}-name`]: value[`${side}-${kind}`] ?? '',
     [`${side}-key`]: value[`${side}-exchange-key`] ?? '',
   };
 }
@@ -75,7 +99,7 @@ export function AddShovel() {
   const { f, on, vhost, store, identity, options } = useParameter('shovel', shovelValues, shovelKeys);
   const here = vhost === '/' ? 'amqp://' : `amqp:///${encodeURIComponent(vhost)}`;
   const keysOf = (side) => ({
-    [`${side}-uri`]: uris(f[`${side}-uri`]) || here,
+    [`${side}-uri`]: uris(f[`${side}-uri`]) || ownVhost,
     [`${side}-${f[`${side}-kind`]}`]: f[`${side}-name`],
     ...(f[`${side}-kind`] === 'address' && { [`${side}-protocol`]: 'amqp10' }),
     ...(f[`${side}-kind`] === 'exchange' && f[`${side}-key`] !== '' && { [`${side}-exchange-key`]: f[`${side}-key`] }),

@@ -5,9 +5,10 @@ import { del } from '../core/deletion.js';
 import { may } from '../core/session.js';
 import { usePoll, refresh } from '../core/poll.js';
 import { count, rate, time } from '../core/format.js';
-import { Page, Card, Fold, Loaded, Empty, State, Note } from '../ui/parts.js';
+import { Page, Card, Fold, Loaded, Empty, State, Note, Badge } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
-import { attempt, confirm } from '../ui/dialog.js';
+import { attempt, confirm, useOneAtATime } from '../ui/dialog.js';
+import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { useScope } from '../ui/shell.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
 import { AddShovel, AddUpstream } from './link-forms.js';
@@ -39,7 +40,16 @@ const twoLines = ([first, second]) => html`<span class="clip narrow" title=${fir
 
 const kindOf = (l) => (isShovel(l) ? `${l.static ? 'static ' : ''}shovel` : 'federation');
 const onNode = (l) => html`<span class="sub narrow" title=${l.node}>on ${l.node}</span>`;
-const lastError = (l) => html`<span class="sub narrow last-error" title=${`${time(l.error_at)}: ${l.error}`}>${l.error}</span>`;
+const lastError = (l) => html`<span class="sub wraps last-error" title=${time(l.error_at)}>${l.error}</span>`;
+
+/** The broker counts a message that reaches no queue as forwarded too. @param {{counters: Record<string,number>}} link */
+const moved = ({ counters }) => Math.max(0, (counters.forwarded || 0) - (counters.unroutable || 0));
+
+/** @param {{counters: Record<string,number>}} link */
+const unroutable = ({ counters }) => counters.unroutable > 0 && html`
+  <span class="sub" title="The destination had no queue for these messages. They were dropped, or dead-lettered at the source.">
+    <${Badge} tone="warn">${count(counters.unroutable)} unroutable<//>
+  </span>`;
 
 // useRates returns each link's messages per second between the last two responses.
 function useRates(links) {
@@ -80,7 +90,7 @@ function Running({ vhost }) {
     { id: 'to', label: 'To', cell: (l) => twoLines(endsOf(l)[1]) },
     { id: 'state', label: 'State and last error', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />${l.error && lastError(l)}` },
     { id: 'rate', label: 'Rate', num: true, by: (l) => rates.get(keyOf(l)) || 0, cell: (l) => rate(rates.get(keyOf(l))) },
-    { id: 'moved', label: 'Moved', num: true, by: (l) => l.counters.forwarded || 0, cell: (l) => count(l.counters.forwarded) },
+    { id: 'moved', label: 'Moved', num: true, by: moved, cell: (l) => html`${count(moved(l))}${unroutable(l)}` },
     may.makePolicies() && { id: 'act', label: '', act: true, cell: (l) => !l.static && html`<${Actions} link=${l} />` },
   ].filter(Boolean);
   return html`
@@ -100,10 +110,11 @@ function Actions({ link }) {
     await attempt(() => request('DELETE', `${path}/restart`), isShovel(link) ? 'Shovel restarted' : 'Link restarted');
     refresh();
   };
-  const remove = () => confirm({
-    title: 'Delete this shovel?', lost: [`The shovel “${name}”. Its queues and their messages stay, except the temporary queue of a source exchange.`],
+  const deletion = { path: at('shovels', vhost, name, 'deletion') };
+  const remove = useOneAtATime(() => attempt(async () => confirmChange(deletion, await previewOf(deletion), {
+    title: 'Delete this shovel?', text: `The shovel “${name}” stops. The queues and exchanges that it connects stay.`,
     action: 'Delete shovel', run: () => del(path), next: refresh,
-  });
+  })));
   return html`
     <button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>
     ${isShovel(link) && html`<button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`}`;

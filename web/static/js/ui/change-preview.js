@@ -5,7 +5,7 @@
 import { html, cx, useState, useEffect } from '../core/dom.js';
 import { post, query } from '../core/api.js';
 import { queueHref, exchangeHref } from '../core/router.js';
-import { count } from '../core/format.js';
+import { count, plural } from '../core/format.js';
 import { allowance, countedAgain } from '../domain/loss.js';
 import { Badge, Note, ErrorNote } from './parts.js';
 import { confirm, say } from './dialog.js';
@@ -29,6 +29,7 @@ export const previewOf = (change, params, signal) => post(`/preview${change.path
 export async function confirmChange(change, preview, question) {
   let fix;
   const more = (close) => html`
+    ${preview.links?.map((text) => html`<${Note} key=${text} tone="warn" title="A link to be started">${text}<//>`)}
     <${Notes} notes=${preview.notes} />
     <${Fixes} fixes=${preview.fixes} choose=${(chosen) => { fix = chosen; close(false); }} />
     <${Objects} change=${change} first=${preview} />`;
@@ -57,6 +58,8 @@ function noteTitle(n) {
       return `${count(n.count)} ${one ? `${noun} ignores` : `${noun}s ignore`} it`;
     }
     case 'exists': return 'Left unchanged, although the file differs';
+    case 'skipped': return `${count(n.count)} ${one ? 'binding is' : 'bindings are'} skipped`;
+    case 'in_use': return 'This exchange is in use';
     case 'renames': return 'The cluster gets another name';
     case 'tie': return `Loses a tie with “${n.winner}”`;
     case 'lower_priority': return `Shadowed by “${n.winner}”`;
@@ -116,16 +119,23 @@ function Entry({ entry: o }) {
   const to = o.kind === 'queue' ? queueHref(o.vhost, o.name) : exchangeHref(o.vhost, o.name);
   const before = o.before || { settings: {} };
   const changed = differences(before, o.after);
+  const onlyLoses = o.effects.every((e) => e === 'drops_messages' || e === 'may_drop_messages'); // by the deletion of something else
   const setsTTL = o.before && changed.some(([key, , will]) => key === 'message-ttl' && will !== undefined);
   return html`
     <li><p>${o.before ? html`<a class="strong break" href=${to}>${o.name}</a>` : html`<b class="break">${o.name}</b> <${Badge} tone="ok">new<//>`}${' '}
         ${o.kind === 'exchange' && html`<${Badge}>exchange<//>`}${' '}
-        ${before.policy === o.after.policy
-    ? html`<${By} words="keeps" none="has no policy" policy=${before.policy} />`
-    : html`<${By} words="now by" none="no policy now," policy=${before.policy} /> <${By} words="then by" none="then no policy" policy=${o.after.policy} />`}</p>
+        ${onlyLoses ? html`<span class="muted">${lossOf(o)}</span>` : html`<${Policies} was=${before.policy} will=${o.after.policy} />`}</p>
       <ul>${changed.map((d) => html`<${Setting} key=${d[0]} difference=${d} />`)}
         ${setsTTL && html`<li class="muted">The TTL applies to messages that arrive afterwards.</li>`}</ul></li>`;
 }
+
+/** @param {{messages_dropped?: number}} entry */
+const lossOf = ({ messages_dropped: n }) => (n ? `loses ${plural(n, 'message')}` : 'can lose messages');
+
+/** @param {{was?: string, will?: string}} props the object's policy before and after the change */
+const Policies = ({ was, will }) => (was === will
+  ? html`<${By} words="keeps" none="has no policy" policy=${was} />`
+  : html`<${By} words="now by" none="no policy now," policy=${was} /> <${By} words="then by" none="then no policy" policy=${will} />`);
 
 const By = ({ words, none, policy }) => (policy
   ? html`<span class="muted">${words}</span> <${Badge} tone="accent">${policy}<//>`
