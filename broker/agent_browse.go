@@ -2,6 +2,7 @@ package broker
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"amqpd/amqp"
@@ -38,6 +39,8 @@ type Browsed struct {
 	Priority   int       // priority level that it is delivered from
 	Expires    time.Time // zero means never
 	Arrived    time.Time // in this queue, as an estimate; zero if unknown
+	// DeathReason and DeathQueue are as in MessageFilter, or empty if the message is no dead letter.
+	DeathReason, DeathQueue string
 	// Unreadable means that the message is damaged on disk, so only fields from the index are set.
 	Unreadable bool
 }
@@ -172,6 +175,9 @@ func (p *pager) add(e *peeked) {
 		return
 	default:
 		m.Message = copyMessage(payload, p.maxBody)
+		_, header, _ := message.Split(payload)
+		reason, queue := xdeath.Cause(message.Properties(header).Headers, p.q.vhost.hadConsumer)
+		m.DeathReason, m.DeathQueue = strings.Clone(reason), strings.Clone(queue) // payload is only borrowed
 		m.Properties.Headers = p.q.shownCounts(e.Deliveries, e.acquired).AddTo(m.Properties.Headers)
 	}
 	m.Redelivered = e.redelivered()

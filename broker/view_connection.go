@@ -37,6 +37,8 @@ type ConnectionView struct {
 	ContainerID string                        `json:",omitempty"`
 	Sessions    func() []protocol.SessionView `json:"-"`
 
+	Unacknowledged int `json:",omitempty"` // deliveries on all its channels that are not settled yet
+
 	Channels      int
 	Subscriptions int           // of a stream protocol
 	ChannelMax    int           // 0 means no limit
@@ -188,6 +190,9 @@ func (c *conn) view(v *ConnectionView) bool {
 	}
 	c.out.Mu.Lock()
 	v.Channels, v.Subscriptions = c.lists.openChannels(), c.lists.subscriptions()
+	for _, ch := range c.lists.channels {
+		v.Unacknowledged += ch.unacked.live
+	}
 	c.out.Mu.Unlock()
 	return true
 }

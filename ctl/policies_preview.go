@@ -19,6 +19,7 @@ type changePreview struct {
 	Fixes    []struct {
 		Text   string
 		Policy struct {
+			Name       string
 			Priority   int64
 			Definition json.RawMessage
 		}
@@ -57,7 +58,8 @@ func (c *call) warnOf(p *changePreview, definition json.RawMessage) {
 	warnings := p.Warnings
 	for _, note := range p.Notes {
 		// Someone chose the priorities, so scripts that layer their policies stay quiet, unless mirroring is in vain.
-		if note.Reason != "lower_priority" || mirrorsNothing {
+		isIntended := note.Reason == "lower_priority" && !mirrorsNothing
+		if !isIntended && note.Reason != "same_settings" {
 			warnings = append(warnings, note.Text)
 		}
 	}
@@ -68,6 +70,7 @@ func (c *call) warnOf(p *changePreview, definition json.RawMessage) {
 		fmt.Fprintf(c.Err, "Warning: %s\n", text)
 	}
 	for _, fix := range p.Fixes {
-		fmt.Fprintf(c.Err, "Hint: %s Set it again with --priority %d and the definition %s\n", fix.Text, fix.Policy.Priority, compact(fix.Policy.Definition))
+		fmt.Fprintf(c.Err, "Hint: %s Set “%s” again with --priority %d and the definition %s\n",
+			fix.Text, fix.Policy.Name, fix.Policy.Priority, compact(fix.Policy.Definition))
 	}
 }

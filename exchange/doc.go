@@ -31,7 +31,7 @@
 //
 // Routing starts at one exchange and follows bindings to others. Each exchange is visited once, so
 // cycles terminate. An exchange whose own bindings match nothing passes the message to its
-// alternate.
+// alternate. [Router.Explain] lists these steps for a message that is not published.
 //
 // # Concurrency and caching
 //

@@ -19,6 +19,8 @@ type Result struct {
 	// Tapped lists the exchanges on the message's path that may have [Taps]. The next Route overwrites it.
 	Tapped []string
 
+	// explains is set by Explain, whose message is not really published.
+	explains bool
 	// hits counts matched destinations, including duplicates: an exchange has routed the message even
 	// if all its destinations had been reached before.
 	hits int
@@ -98,7 +100,7 @@ func (r *Result) visit(n *node) {
 // addAll records a set of matched destinations. If Queues is still empty, it skips the duplicate check
 // for queues, which makes a large fanout cheap.
 func (r *Result) addAll(set *targets) {
-	if !set.matched.Load() { // only the first message writes, so that the processors share the set's cache line
+	if !set.matched.Load() && !r.explains { // only the first message writes, so that the processors share the set's cache line
 		set.matched.Store(true)
 	}
 	if len(r.Queues) > 0 {

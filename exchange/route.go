@@ -51,7 +51,9 @@ func (r *Router) routeFrom(n *node, m *Message, res *Result) {
 	if n.delays {
 		if ms, ok := Delay(m.Headers); ok {
 			res.Holds = append(res.Holds, Hold{Exchange: n.x.Name, Milliseconds: ms})
-			return // bindings and the alternate are evaluated after the delay
+			if !res.explains {
+				return // bindings and the alternate are evaluated after the delay
+			}
 		}
 	}
 	if n.history && WantsHistory(m.Headers) {

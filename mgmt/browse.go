@@ -214,6 +214,9 @@ func browsedObject(msg *broker.Browsed, encoding string) object {
 	if !msg.Arrived.IsZero() {
 		o = append(o, m("arrived_at", integer(msg.Arrived.UnixMilli())))
 	}
+	if msg.DeathReason != "" {
+		o = append(o, m("death_reason", str(msg.DeathReason)), m("death_queue", str(msg.DeathQueue)))
+	}
 	if msg.Unreadable {
 		return append(o, m("unreadable", boolean(true)))
 	}

@@ -18,6 +18,7 @@ import (
 // connection is one row of the connection list (management-api §8.3).
 type connection struct {
 	broker.ConnectionView
+	c      *call
 	read   history.Reader
 	single bool // for a single connection RabbitMQ shows "" instead of null
 }
@@ -48,6 +49,12 @@ var connectionShape = slices.Concat(shape.Of[*connection]{
 	{"protocol", func(x *connection) value { return str(x.Protocol) }},
 	{"auth_mechanism", func(x *connection) value { return str(x.Mechanism) }},
 	{"channels", func(x *connection) value { return integer(x.Channels) }},
+	{"messages_unacknowledged", func(x *connection) value {
+		if x.c.s.broker.RunsEarlierRelease(x.Node) { // that node does not report the number
+			return missing
+		}
+		return integer(x.Unacknowledged)
+	}},
 	{"subscriptions", func(x *connection) value {
 		if x.Protocol != streamProtocol {
 			return missing
@@ -112,7 +119,7 @@ func (c *call) sees(user string) bool { return user == c.user.Name || c.isMonito
 
 // connection builds a row from a view.
 func (c *call) connection(v *broker.ConnectionView, w history.Windows) *connection {
-	return &connection{ConnectionView: *v, read: c.s.sampler.Connection(v.Name, v.Node, w)}
+	return &connection{ConnectionView: *v, c: c, read: c.s.sampler.Connection(v.Name, v.Node, w)}
 }
 
 // connections responds with the connections that the caller may see and that want accepts. It reads only the first

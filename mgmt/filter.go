@@ -206,7 +206,12 @@ func showHeaders(f *broker.MessageFilter) value {
 	}
 	texts := make([]string, len(f.Headers))
 	for i, h := range f.Headers {
-		if texts[i] = h.Name; h.HasValue {
+		texts[i] = h.Name
+		if needsQuotes(h.Name) {
+			quoted, _ := json.Marshal(h.Name) // every string has a JSON form
+			texts[i] = string(quoted)
+		}
+		if h.HasValue {
 			texts[i] += "=" + h.Value
 		}
 	}
@@ -222,7 +227,23 @@ func filterObject(f *broker.MessageFilter) object {
 	return append(o, m("state", shape.StringOrMissing(transferStates[f.State])))
 }
 
-// setHeaders parses "name" and "name=value".
+// needsQuotes reports whether a condition must write a header's name as a JSON string, to show where the name ends.
+func needsQuotes(name string) bool { return strings.ContainsAny(name, `="`) }
+
+// parseHeader parses name and name=value. The name is read as a JSON string only if it needs the quotes.
+func parseHeader(text string) (h broker.HeaderFilter) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	if strings.HasPrefix(text, `"`) && decoder.Decode(&h.Name) == nil && needsQuotes(h.Name) {
+		h.Value, h.HasValue = strings.CutPrefix(text[decoder.InputOffset():], "=")
+		if h.HasValue || h.Value == "" {
+			return h
+		}
+	}
+	h.Name, h.Value, h.HasValue = strings.Cut(text, "=")
+	return h
+}
+
+// setHeaders parses the conditions on headers.
 func setHeaders(f *broker.MessageFilter, texts []string) error {
 	if len(texts) > maxHeaders {
 		return badRequest("a filter has at most %d headers", maxHeaders)
@@ -231,8 +252,8 @@ func setHeaders(f *broker.MessageFilter, texts []string) error {
 		if len(text) > maxCondition {
 			return badRequest("a condition is longer than %d bytes", maxCondition)
 		}
-		h := broker.HeaderFilter{}
-		if h.Name, h.Value, h.HasValue = strings.Cut(text, "="); h.Name == "" {
+		h := parseHeader(text)
+		if h.Name == "" {
 			return badRequest("a header in the filter has no name: write name or name=value")
 		}
 		f.Headers = append(f.Headers, h)

@@ -185,6 +185,9 @@ func getNode(c *call) error {
 		return notFound()
 	}
 	all := slices.Clone(nodeShape)
+	if c.query("last_known") == "true" {
+		all = append(all, shape.Field[*node]{"last_known", (*node).lastKnown})
+	}
 	if c.query("memory") == "true" {
 		all = append(all, shape.Field[*node]{"memory", func(n *node) value { return n.memory(memoryOf) }})
 	}
@@ -192,6 +195,18 @@ func getNode(c *call) error {
 		all = append(all, shape.Field[*node]{"binary", func(n *node) value { return n.memory(binariesOf) }})
 	}
 	return single(c, all, list[i])
+}
+
+// lastKnown returns the samples that this node has taken of a node that is now down. They are 0 for the time since.
+func (n *node) lastKnown() value {
+	if n.Known || !n.read.HasHistory(history.Memory) {
+		return missing
+	}
+	var fields shape.Of[*node]
+	for _, f := range []history.Metric{history.Memory, history.Files, history.Sockets, history.DiskFree} {
+		fields = append(fields, history.Fields(f, func(n *node) history.Measurement { return n.measure(f) })...)
+	}
+	return fields.Bind(n)
 }
 
 // memory formats the node's memory with show.

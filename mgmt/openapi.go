@@ -210,12 +210,14 @@ var routeQueries = map[string][]input{
 	"POST /api/import-plan/{vhost}":                                 {{name: "limit", kind: "integer", doc: "Lines in each list; default 100"}},
 	"GET /api/definitions":                                          {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
 	"GET /api/definitions/{vhost}":                                  {{name: "download", kind: "string", doc: "The file name under which a browser saves the export"}},
+	"GET /api/preview/exchanges/{vhost}/{exchange}/routing":         routingInputs,
 	"GET /api/health/checks/certificate-expiration/{within}/{unit}": nodeInputs,
 	"GET /api/health/checks/protocol-listener/{protocol}":           nodeInputs,
 	"GET /api/health/checks/node-is-mirror-sync-critical":           nodeInputs,
 	"GET /api/health/checks/node-is-quorum-critical":                nodeInputs,
 	"GET /api/nodes/{node}": {
 		{name: "memory", kind: "boolean", doc: "Include the memory breakdown"}, {name: "binary", kind: "boolean", doc: "Include the breakdown of message bytes"},
+		{name: "last_known", kind: "boolean", doc: "For a node that is down, include the samples of the time before; not in RabbitMQ"},
 	},
 }
 

@@ -36,6 +36,7 @@ var rights = []struct{ who, method, path, body string }{
 	{policymakers + " outsider", "PUT", "/health/mutes/0123456789abcdef", `{"seconds":60}`}, // see TestMutes_OfTenants
 	{policymakers + " outsider", "DELETE", "/health/mutes/0123456789abcdef", ""},
 	{admins, "PUT", "/standbys/ID1", `{"name":"dr1"}`},
+	{tenants + " reader writer configurer", "GET", "/preview/exchanges/%2F/amq.topic/routing", ""},
 	{tenants + " reader writer configurer", "POST", "/preview/undo", `{"vhost":"/","queues":["q"]}`},
 
 	{configurers, "PUT", "/exchanges/%2F/new", `{"type":"direct"}`},

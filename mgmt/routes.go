@@ -184,6 +184,7 @@ var routes = []route{
 	{"POST", "/api/preview/definitions", administrator, uploadIn | largeIn, previewImport, "What an import of a definitions file would do to each queue; not in RabbitMQ"},
 	{"POST", "/api/preview/definitions/{vhost}", administrator, uploadIn | largeIn, previewImport, "The same for an import into a virtual host; not in RabbitMQ"},
 	{"GET", "/api/preview/pattern/{vhost}", policies, 0, getPatternMatches, "How many queues and exchanges a policy's pattern would match; not in RabbitMQ"},
+	{"GET", "/api/preview/exchanges/{vhost}/{exchange}/routing", vhostLogin, 0, getRouting, "Where a message would go, and why; not in RabbitMQ"},
 	{"GET", "/api/preview/queues/{vhost}/{queue}/mirroring", policies, 0, getMirroringProposal, "A policy that would give one queue three replicas and keep its other settings; not in RabbitMQ"},
 
 	// Topology as code (topology.go, topology_plan.go).

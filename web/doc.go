@@ -5,7 +5,7 @@
 //	pages   one module per page, addressed by the URL's hash
 //	ui      components that several pages share
 //	domain  what the console knows about the broker without asking it, such as
-//	        what an argument means and how a topic pattern matches
+//	        what an argument means, and how its answers are put into words
 //	core    API calls, the session, routing, preferences and live updates
 //
 // A page gets its data with usePoll, which chooses between polling and live updates (core/live.js) and

@@ -19,12 +19,14 @@ type Fix struct {
 	Action string        `json:"action"` // a few words, as for a button
 	Text   string        `json:"text"`   // what it changes, and what follows from that
 	Policy policy.Policy `json:"policy"`
+	// Priority is what the previewed policy must get for AddMirroring, if it would otherwise outrank Policy.
+	Priority *int `json:"priority,omitempty"`
 }
 
 // The kinds of fixes.
 const (
 	KeepMirroring = "keep_mirroring" // copy the mirroring keys of the policy that the queues have now
-	AddMirroring  = "add_mirroring"  // copy the mirroring keys into a policy that applies instead
+	AddMirroring  = "add_mirroring"  // copy the mirroring keys into a policy that competes for the queues
 	AddKey        = "add_key"        // add the key without which classic queues ignore the policy
 	RemoveKeys    = "remove_keys"    // remove the keys for which a queue type ignores the policy
 	RaisePriority = "raise_priority" // outrank the policies that apply instead
@@ -112,24 +114,23 @@ func (p *Preview) keepMirroring(draft policy.Policy) *Fix {
 	if source.Name == draft.Name {
 		text = fmt.Sprintf("To keep the replicas, leave the mirroring keys of this policy as they were (%s).", keys)
 	}
-	return &Fix{KeepMirroring, "Keep mirroring", text, draft}
+	return &Fix{Kind: KeepMirroring, Action: "Keep mirroring", Text: text, Policy: draft}
 }
 
 // mostRivals limits the fixes of the kind AddMirroring, each of which costs a trial.
 const mostRivals = 3
 
-// addMirroring proposes to copy the mirroring keys of a draft into each policy that outranks the draft and does not mirror.
-// Raising the draft's priority would mirror the queues too, but would take the other policy's settings from them.
+// addMirroring proposes to copy the mirroring keys of a draft into each policy that competes with the draft and does not mirror.
+// A draft that outranks that policy would mirror the queues too, but would take the other policy's settings from them.
 func (p *Preview) addMirroring(draft *policy.Policy, try Try) (fixes []Fix) {
 	if draft.Definition["ha-mode"] == nil {
 		return nil
 	}
 	var rivals []*policy.Policy
-	wanted := map[string]int{} // the queues that each rival takes from the draft
+	wanted := map[string]int{} // the queues that each rival competes for
 	for i := range p.objects {
-		o := &p.objects[i]
-		rival := o.obstacle.winner
-		if o.queue == nil || (o.obstacle.reason != Tie && o.obstacle.reason != LowerPriority) || rival.Definition["ha-mode"] != nil {
+		rival := p.objects[i].rivalOf(draft)
+		if rival == nil || rival.Definition["ha-mode"] != nil {
 			continue
 		}
 		if wanted[rival.Name] == 0 {
@@ -155,9 +156,27 @@ func (p *Preview) addMirroring(draft *policy.Policy, try Try) (fixes []Fix) {
 		if others := fixed.Queues.Governed - wanted[rival.Name]; others > 0 {
 			text += fmt.Sprintf(" It also applies to %s.", plural(others, "other queue"))
 		}
-		fixes = append(fixes, Fix{AddMirroring, "Add mirroring to " + quoted(rival.Name), text, merged})
+		fix := Fix{Kind: AddMirroring, Action: "Add mirroring to " + quoted(rival.Name), Text: text, Policy: merged}
+		if draft.Outranks(rival) {
+			fix.Priority = new(rival.Priority - 1)
+			fix.Text += fmt.Sprintf(" %s then needs the priority %d, so that only %s applies there.", quoted(draft.Name), *fix.Priority, quoted(rival.Name))
+		}
+		fixes = append(fixes, fix)
 	}
 	return fixes
+}
+
+// rivalOf returns the policy that keeps a draft from a queue, or that the draft replaces at a loss. It returns nil if there is none.
+func (o *object) rivalOf(draft *policy.Policy) *policy.Policy {
+	switch {
+	case o.queue == nil:
+		return nil
+	case o.obstacle.reason == Tie || o.obstacle.reason == LowerPriority:
+		return o.obstacle.winner
+	case len(o.losses) > 0 && o.had != nil && o.had.Name != draft.Name && o.had.Priority > math.MinInt:
+		return o.had
+	}
+	return nil
 }
 
 // copyMirroring copies the mirroring keys that a definition lacks, and lists them with their values.
@@ -187,7 +206,7 @@ func (p *Preview) supportKeys(draft policy.Policy) *Fix {
 		if key, needed := missingCompanion(&draft, kind, p.change.Generation); needed != "" {
 			text := fmt.Sprintf("Classic queues need %s with %s. With the value %d, a requeued message waits for a second before it is delivered again.",
 				needed, key, companionValue)
-			return &Fix{AddKey, "Add " + needed, text, with(&draft, needed, int64(companionValue))}
+			return &Fix{Kind: AddKey, Action: "Add " + needed, Text: text, Policy: with(&draft, needed, int64(companionValue))}
 		}
 		keys := draft.PassedOverIn(p.change.Generation, kind)
 		if removal == nil && (p.Queues.Governed == 0 || o.effects.has(LeavesPolicy)) && !slices.ContainsFunc(keys, policy.IsMirroring) {
@@ -195,7 +214,7 @@ func (p *Preview) supportKeys(draft policy.Policy) *Fix {
 			without.Definition = maps.Clone(draft.Definition)
 			maps.DeleteFunc(without.Definition, func(key string, _ any) bool { return slices.Contains(keys, key) })
 			text := fmt.Sprintf("Without %s, the policy applies to queues of the type %s.", listed(keys), kind)
-			removal = &Fix{RemoveKeys, "Remove " + strings.Join(keys, ", "), text, without}
+			removal = &Fix{Kind: RemoveKeys, Action: "Remove " + strings.Join(keys, ", "), Text: text, Policy: without}
 		}
 	}
 	return removal
@@ -239,5 +258,5 @@ func (p *Preview) raisePriority(draft policy.Policy) *Fix {
 	}
 	text := fmt.Sprintf("With the priority %d, this policy applies instead of %s. Repeat here the keys that must stay.",
 		draft.Priority, &group{names: rivals[:min(len(rivals), maxNames)], queues: len(rivals)})
-	return &Fix{RaisePriority, fmt.Sprint("Use priority ", draft.Priority), text, draft}
+	return &Fix{Kind: RaisePriority, Action: fmt.Sprint("Use priority ", draft.Priority), Text: text, Policy: draft}
 }

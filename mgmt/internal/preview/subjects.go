@@ -73,6 +73,7 @@ const (
 	UnsupportedKeys = "unsupported_keys" // the queue's type ignores the whole policy
 	LowerPriority   = "lower_priority"   // another policy has a higher priority
 	Tie             = "tie"              // another policy has the same priority, and a name that sorts later
+	SameSettings    = "same_settings"    // another policy outranks it, but has all its settings
 	PatternLimit    = "pattern_limit"    // the patterns of the virtual host exceed their total size
 )
 
@@ -107,8 +108,20 @@ func obstacleOf(m *policy.Matcher, p, winner *policy.Policy, name string, target
 		return obstacle{reason: UnsupportedKeys, policy: p, kind: policy.Kind(target)}
 	case winner == nil || p.Outranks(winner):
 		return obstacle{reason: PatternLimit, policy: p}
+	case hasAll(winner.Definition, p.Definition):
+		return obstacle{reason: SameSettings, policy: p, winner: winner}
 	case winner.Priority == p.Priority:
 		return obstacle{reason: Tie, policy: p, winner: winner}
 	}
 	return obstacle{reason: LowerPriority, policy: p, winner: winner}
+}
+
+// hasAll reports whether a definition has every key of part, with the same value.
+func hasAll(definition, part policy.Definition) bool {
+	for key, value := range part {
+		if !reflect.DeepEqual(definition[key], value) {
+			return false
+		}
+	}
+	return true
 }

@@ -152,6 +152,8 @@ func (p *Preview) note(o obstacle, g *group) Note {
 	case UnsupportedKeys:
 		n.QueueType, n.Keys = o.kind.String(), o.policy.PassedOverIn(p.change.Generation, o.kind)
 		n.Text += WhyIgnored(o.policy, o.kind, p.change.Generation)
+	case SameSettings:
+		n.Text += fmt.Sprintf("Nothing is missing there, because %s applies and has all its settings.", quoted(n.Winner))
 	case PatternLimit:
 		n.Text += "The policy patterns of the virtual host exceed their total size limit."
 	default:

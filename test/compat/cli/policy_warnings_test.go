@@ -20,6 +20,7 @@ func TestPolicyWarnings(t *testing.T) {
 		{`set_policy ha ^orders {"ha-mode":"all"}`, `Warning: “ha” will not apply to orders.*\n` + addMirroring + `Hint: .*--priority 1 .*\n`, "ttl"},
 		{`set_policy ha ^orders {"max-length":9} --priority=-1`, "", "ttl"},
 		{`set_policy ha ^orders {"ha-mode":"all"} --priority=-1`, `Warning: “ha” will not apply to orders.*higher priority 0\.\n` + addMirroring + `Hint: .*--priority 1 .*\n`, "ttl"},
+		{`set_policy ha ^orders {"message-ttl":60000}`, "", "ttl"}, // the winner has the same settings
 		{`clear_policy ha`, "", "ttl"},
 		{`clear_policy ttl`, "", "mirror"},
 		{`set_operator_policy cap ^orders {"max-length":0}`, `Warning: orders will drop 1 message at once, because max-length will be 0\.\n`, "mirror"},

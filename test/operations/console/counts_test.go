@@ -140,3 +140,37 @@ func TestCounts_DeletionSparesMatchesThatArriveAfterTheCount(t *testing.T) {
 	p.transfer("0 messages deleted")
 	must.Eventually(t, "the new messages to be ready", func() bool { return n.ready("graveyard") == 2 })
 }
+
+func TestCounts_HeaderWithAnEqualsSign(t *testing.T) {
+	n := start(t)
+	n.queue("q")
+	for _, headers := range []map[string]any{{"a=b": "c"}, {"a=b": "c"}, {"a": "b=c"}} {
+		n.must(http.MethodPost, "/exchanges/%2F/amq.default/publish", map[string]any{
+			"routing_key": "q", "payload": "x", "payload_encoding": "string", "properties": map[string]any{"headers": headers},
+		})
+	}
+	p := n.asGuest()
+	p.visit("messages", "/", "q")
+	p.fill("Count by header", "a=b")
+	p.press("2 c")
+	p.says("All 2 matching")
+	p.says(`whose header "a=b" is “c”`)
+}
+
+// The expiry in a delay queue is the newest event, but not the cause.
+func TestCounts_RowsNameTheSameCause(t *testing.T) {
+	n := start(t)
+	n.queue("graveyard")
+	n.must(http.MethodPut, "/queues/%2F/wait", map[string]any{
+		"arguments": map[string]any{"x-message-ttl": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "graveyard"},
+	})
+	n.must(http.MethodPut, "/queues/%2F/work", map[string]any{"arguments": map[string]any{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "wait"}})
+	n.put("work", 1, "job %d")
+	n.must(http.MethodPost, "/queues/%2F/work/get", map[string]any{"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"})
+	must.Eventually(t, "the dead letter", func() bool { return n.ready("graveyard") == 1 })
+	p := n.asGuest()
+	p.visit("messages", "/", "graveyard")
+	for _, place := range []string{".count-row", ".m-row"} {
+		p.until("the cause in "+place, "document.querySelector("+text(place)+")?.textContent.includes('Rejected by a consumer in work')")
+	}
+}

@@ -6,9 +6,11 @@ import (
 	"net/http/httptest"
 	"net/http/httputil"
 	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
@@ -152,4 +154,30 @@ func TestSessionBehindABalancer(t *testing.T) {
 		p.says("amqpd@n1 is down")
 	}
 	p.until("the side bar to name the serving node", "/^amqpd@n[23]$/.test(document.querySelector('.where dd:last-child').textContent)")
+}
+
+// The other nodes have the samples of the time before a crash.
+func TestNodeIsDown_KeepsItsCharts(t *testing.T) {
+	began := time.Now()
+	nodes := cluster(t, 3)
+	n := nodes[0]
+	must.Eventually(t, "two samples of the node", func() bool {
+		var shown struct {
+			Memory struct{ Samples []struct{ Sample int64 } } `json:"mem_used_details"`
+		}
+		n.api(http.MethodGet, "/nodes/amqpd@n3?node_stats_age=60&node_stats_incr=5", nil, &shown)
+		values := map[int64]bool{}
+		for _, s := range shown.Memory.Samples {
+			values[s.Sample] = true
+		}
+		delete(values, 0)
+		return len(values) >= 2
+	})
+	nodes[2].Kill()
+	p := n.asGuest()
+	p.follow(address("nodes", "amqpd@n3") + "?" + query("from", strconv.FormatInt(began.UnixMilli(), 10)))
+	p.says("This node is down")
+	p.says("Disk free")
+	p.until("a peak of its memory", `/max [1-9][\d.]*\s?Mi?B/.test(document.querySelector('main').innerText)`)
+	p.fits("node-down", "")
 }

@@ -52,6 +52,33 @@ func TestPolicyForm_AddsMirroringToTheWinner(t *testing.T) {
 	p.press("Add mirroring to “retry”")
 	n.Shows("/api/queues/%2F/orders.eu", `"effective_policy_definition":\{"dead-letter-exchange":"amq.fanout","ha-mode":"all"\}`)
 	p.until("the offer to go", "!document.querySelector('.preview').innerText.includes('Add mirroring')")
+	p.says("“retry” already has these settings")
+	p.lacks("Use priority")
+	p.lacks("Loses a tie")
+	p.fits("policy-same-settings", "")
+}
+
+// A mirroring policy that would replace a dead-letter policy has the same way out, and then steps below that policy.
+func TestPolicyForm_AddsMirroringToTheLoser(t *testing.T) {
+	n := start(t)
+	n.queue("orders.eu")
+	n.queue("orders")
+	n.queue("graveyard")
+	n.must(http.MethodPut, "/policies/%2F/dead", map[string]any{
+		"pattern": `^orders\.`, "definition": map[string]any{"dead-letter-exchange": "", "dead-letter-routing-key": "graveyard"},
+	})
+	p := n.asGuest()
+	p.visit("policies")
+	p.fill("Name", "ha-all")
+	p.fill("Pattern", "^orders")
+	p.press("all nodes")
+	p.says("Add mirroring to “dead”")
+	p.press("Save policy")
+	p.asks("“ha-all” then needs the priority -1")
+	p.fits("policy-displaces", "")
+	p.clickOn("dialog .fix button")
+	n.Shows("/api/queues/%2F/orders", `"policy":"ha-all"`)
+	n.Shows("/api/queues/%2F/orders.eu", `"effective_policy_definition":\{"dead-letter-exchange":"","dead-letter-routing-key":"graveyard","ha-mode":"all"\}`)
 }
 
 // Nothing that removes replicas happens without a question, and a key that queues would ignore is explained with its fix.

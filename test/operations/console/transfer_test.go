@@ -124,3 +124,15 @@ func TestMoveAsksBeforeALoss(t *testing.T) {
 	p.press("Transfer anyway")
 	p.transfer("done")
 }
+
+func TestRedrive_ToADeletedQueueHasFailed(t *testing.T) {
+	n := start(t)
+	n.deadLetters(3)
+	n.must(http.MethodDelete, "/queues/%2F/work", nil)
+	n.must(http.MethodPost, "/queues/%2F/graveyard/transfers", map[string]any{"action": "redrive"})
+	p := n.asGuest()
+	p.visit("messages", "/", "graveyard")
+	p.transfer("3 failed")
+	p.until("a red badge", "document.querySelector('.transfers .badge.bad')?.textContent === 'failed' && !document.querySelector('.transfers .ok')")
+	p.fits("redrive-failed", "")
+}

@@ -33,13 +33,15 @@ onState(() => {
 /**
  * Returns the response to a GET and keeps it fresh.
  * @param {string|null} path under /api; null sends no request
- * @param {{once?: boolean, pace?: number, rest?: number, timeout?: number}} [options] once: only when path changes and after changes made here;
- * rest: the pause after a request is at least so many times as long as it took; timeout: ms after which it counts as failed
+ * @param {{once?: boolean, pace?: number, rest?: number, timeout?: number, load?: (signal: AbortSignal) => Promise<*>}} [options]
+ * once: only when path changes and after changes made here;
+ * rest: the pause after a request is at least so many times as long as it took; timeout: ms after which it counts as failed;
+ * load: replaces the GET, for data that takes several requests, and path then only identifies that data
  * @returns {{data: *, error: import('./api.js').Failure|null, loading: boolean, again: () => void}} data of the previous path stays until the next response
  */
 export function usePoll(path, options = {}) {
   const [pref] = usePref('refresh', 'live');
-  const live = pref === 'live' && !options.once && !options.pace && path !== null && canFollow(path);
+  const live = pref === 'live' && !options.once && !options.pace && !options.load && path !== null && canFollow(path);
   const pace = options.once ? 0 : options.pace ?? (pref === 'live' ? fallback : pref);
   const [state, set] = useState({ data: undefined, error: null, loading: path !== null, path });
   const wake = useRef(() => {});
@@ -61,7 +63,7 @@ export function usePoll(path, options = {}) {
 
 // poller polls path until stopped, except while it gets live updates or is being deleted. One
 // request is in flight at a time, and a slow node is polled less often.
-function poller(path, { pace, live, rest = 4, timeout = 0 }, set) {
+function poller(path, { pace, live, rest = 4, timeout = 0, load = (signal) => get(path, { signal }) }, set) {
   let timer = 0;
   let pushed = false;
   let abort = null;
@@ -78,7 +80,7 @@ function poller(path, { pace, live, rest = 4, timeout = 0 }, set) {
     const late = timeout && setTimeout(() => mine.abort(new Error('No answer in time')), timeout);
     const began = performance.now();
     try {
-      const data = await get(path, { signal: mine.signal }).finally(() => clearTimeout(late));
+      const data = await load(mine.signal).finally(() => clearTimeout(late));
       if (stopped || abort !== mine) return;
       set({ data, error: null, loading: false, path });
       beat(null);
@@ -119,7 +121,8 @@ function poller(path, { pace, live, rest = 4, timeout = 0 }, set) {
 // The responses that change when an object of a kind is created or deleted. Lists with live updates
 // need no entry.
 const touched = {
-  binding: /\/bindings/, exchange: /\/bindings/, policy: /^\/policies/, 'operator-policy': /^\/operator-policies/,
+  binding: /\/bindings|\/routing/, exchange: /\/bindings|\/routing/,
+  policy: /^\/policies|\/routing/, 'operator-policy': /^\/operator-policies/,
   user: /^\/users/, permission: /permissions/, 'topic-permission': /topic-permissions/,
   vhost: /^\/vhosts/, 'vhost-limit': /limits/, 'user-limit': /limits/,
 };

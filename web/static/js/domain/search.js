@@ -33,12 +33,19 @@ export const clickedKeys = (q) => Object.keys(q)
 
 /**
  * The URL parameter that adds a condition on a header: header2, or else header3, and so on.
- * @param {Record<string,string>} q @param {string} condition name=value
+ * @param {Record<string,string>} q @param {string} name @param {string} value
  */
-export function withHeader(q, condition) {
+export function withHeader(q, name, value) {
+  const condition = `${/[="]/.test(name) ? JSON.stringify(name) : name}=${value}`;
   let n = 2;
   while (q[`header${n}`] && q[`header${n}`] !== condition) n++;
   return { [`header${n}`]: condition };
+}
+
+// headerText describes name or name=value. A name with = is in double quotes.
+function headerText(condition) {
+  const [, name, value] = /^("(?:[^"\\]|\\.)*"|[^=]*)(?:=(.*))?$/s.exec(condition);
+  return value === undefined ? `with a header ${name}` : `whose header ${name} is “${value}”`;
 }
 
 const says = {
@@ -49,7 +56,7 @@ const says = {
   position: (v) => `that were checked (${v.length})`,
   message_id: (v) => `with the ID “${v}”`,
   body: (v) => `whose body contains “${v}”`, routing_key: (v) => `with the routing key “${v}”`, routing_key_pattern: (v) => `whose routing key matches “${v}”`,
-  header: (v) => (v.includes('=') ? `whose header ${v.slice(0, v.indexOf('='))} is “${v.slice(v.indexOf('=') + 1)}”` : `with a header ${v}`),
+  header: headerText,
   exchange: (v) => `published to “${v}”`, redelivered: (v) => (v === 'true' ? 'that were delivered before' : 'that were never delivered'),
   older_than: (v) => `older than ${v / 60} min`, younger_than: (v) => `younger than ${v / 60} min`,
 };

@@ -29,6 +29,7 @@ const columns = (several, clustered) => [
   { id: 'tls', label: 'TLS details', cell: (c) => [c.ssl_key_exchange, c.ssl_cipher, c.ssl_hash].filter(Boolean).join(' ') },
   { id: 'protocol', label: 'Protocol', on: 'wide', sort: 'protocol', cell: (c) => c.protocol },
   { id: 'channels', label: 'Channels', on: 'wide', num: true, sort: 'channels', cell: (c) => count(c.channels) },
+  { id: 'unacked', label: 'Unacked', on: true, num: true, sort: 'messages_unacknowledged', cell: (c) => count(c.messages_unacknowledged) },
   {
     id: 'client', label: 'Client', on: clustered ? 'huge' : 'widest',
     cell: (c) => html`<span class="clip">${client(c)}</span><span class="sub">${c.client_properties?.platform}</span>`,

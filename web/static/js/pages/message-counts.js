@@ -110,7 +110,7 @@ export function MessageCounts({ counts, q, headers }) {
         <${Group} title="Routing key" group=${keys} none="without a key" label=${(row) => row.value}
           pick=${(row) => patchQuery({ exact_key: row.value, key: '' })} />
         <${Group} group=${values} none="without this header" label=${(row) => row.value || '(empty)'}
-          pick=${(row) => patchQuery(withHeader(q, `${q.by}=${row.value}`))}>
+          pick=${(row) => patchQuery(withHeader(q, q.by, row.value))}>
           <${HeaderChoice} chosen=${q.by ?? ''} names=${headers} />
         <//>
       </div>

@@ -40,14 +40,17 @@ const runtime = [
 /** @param {{name: string}} props */
 export function NodePage({ name }) {
   const range = useRange('node');
-  const poll = usePoll(at('nodes', name) + query(range.params('node_stats')));
+  const poll = usePoll(at('nodes', name) + query({ ...range.params('node_stats'), last_known: true }));
   const n = poll.data;
   return html`
     <${Page} title=${name} crumbs=${[['Cluster', '#/cluster']]} tags=${n && html`<${NodeState} node=${n} />`} actions=${html`<${Actions} node=${n} range=${range} />`}>
       <${FindingNotes} about=${(f) => f.node === name && f.subject !== 'queue'} />
-      <${Loaded} poll=${poll}>${(node) => (node.running === false ? html`<${Absent} name=${name} />` : html`
+      <${Loaded} poll=${poll}>${(node) => (node.running === false ? html`
+        <${Absent} name=${name} />
+        ${node.last_known && html`<${Resources} node=${node.last_known} past />`}
+      ` : html`
         <${Card} title="Details"><${Facts} items=${details(node)} /><//>
-        <div class="grid three">${used.filter(([, key]) => node[key] !== undefined).map((row) => html`<${Used} key=${row[1]} node=${node} row=${row} />`)}</div>
+        <${Resources} node=${node} />
         <${Charts} id="storage" title="Storage" node=${node} charts=${storage} open />
         <${Churn} rates=${node} />
         <${Memory} name=${name} />
@@ -90,9 +93,15 @@ function withGaps(node, key) {
   return details && { ...details, samples };
 }
 
-function Used({ node, row: [title, key, words, limit, format] }) {
+// Resources draws the charts of what a node uses. With past the node is down, and has no present values.
+const Resources = ({ node, past }) => html`
+  <div class="grid three">
+    ${used.filter(([, key]) => node[key] !== undefined).map((row) => html`<${Used} key=${row[1]} node=${node} row=${row} past=${past} />`)}
+  </div>`;
+
+function Used({ node, past, row: [title, key, words, limit, format] }) {
   const bound = typeof node[limit] === 'number' ? `, ${words} ${format(node[limit])}` : '';
-  const series = [{ label: title, details: withGaps(node, key), now: node[key], low: key === 'disk_free' }];
+  const series = [{ label: title, details: withGaps(node, key), now: past ? null : node[key], low: key === 'disk_free' }];
   return html`<${Chart} id=${`node.${key}`} title=${title + bound} format=${format} series=${series} />`;
 }
 

@@ -31,6 +31,9 @@ function reachText(preview) {
 /** Whether a fix changes another policy, and so does not take the place of the one that was previewed. @param {object} fix */
 export const changesAnother = (fix) => fix.kind === 'add_mirroring';
 
+/** What a fix makes of the policy that was previewed. @param {object} fix @param {object} draft */
+export const draftAfter = (fix, draft) => (changesAnother(fix) ? { ...draft, priority: fix.priority ?? draft.priority } : fix.policy);
+
 /**
  * Saves a policy. If that costs replicas or messages it asks first, and the user may choose a fix instead.
  * @param {string} path policies or operator-policies @param {object} policy
@@ -47,11 +50,13 @@ export async function savePolicy(path, policy, form = {}) {
   } else {
     const { done, fix } = await confirmChange(change, preview, { title: `Save the policy “${policy.name}”?`, action: 'Save anyway', run });
     if (fix && changesAnother(fix)) {
-      return await savePolicy(path, fix.policy) && savePolicy(path, policy, form);
+      const saved = await savePolicy(path, fix.policy);
+      if (!saved) return false;
     }
     if (fix) {
-      form.adopt?.(fix.policy);
-      return savePolicy(path, fix.policy, form);
+      const fixed = draftAfter(fix, policy);
+      form.adopt?.(fixed);
+      return savePolicy(path, fixed, form);
     }
     if (!done) return false;
   }

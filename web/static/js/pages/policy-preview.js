@@ -7,7 +7,7 @@ import { Note, ErrorNote } from '../ui/parts.js';
 import { attempt } from '../ui/dialog.js';
 import { useFindings } from '../ui/findings.js';
 import { previewOf, Notes, Fixes, Objects } from '../ui/change-preview.js';
-import { settingOf, objectsText, changesAnother, savePolicy } from './policy-actions.js';
+import { settingOf, objectsText, changesAnother, draftAfter, savePolicy } from './policy-actions.js';
 
 const typing = 250; // ms after the last keystroke before the broker is asked
 
@@ -45,7 +45,8 @@ export function PolicyPreview({ path, draft, all, adopt }) {
   const changeAnother = async ({ action }) => { // the fix on the screen holds that policy as it was at the last preview
     const fix = (await previewOf(change)).fixes.find((fresh) => fresh.action === action);
     if (!fix) throw new Error('The policies have changed, and this is no longer offered');
-    await savePolicy(path, fix.policy);
+    const saved = await savePolicy(path, fix.policy);
+    if (saved) adopt(draftAfter(fix, draft));
   };
   const choose = (fix) => (changesAnother(fix) ? attempt(() => changeAnother(fix)) : adopt(fix.policy));
   return html`

@@ -2,6 +2,7 @@
  * Lays out the boxes and lines of the topology diagram. It makes a few passes over all bindings and keeps
  * only what fits, so 50,000 bindings take less than 100 ms.
  */
+import { hopID } from '../domain/routing.js';
 
 /** The diagram's dimensions and capacity. */
 export const sizes = { width: 1000, row: 40, box: 300, edge: 4, most: 120, letters: 30, bend: 170 };
@@ -23,9 +24,10 @@ const rows = (names) => new Map(names.map((name, i) => [name, i]));
 // setting returns a queue's dead-letter setting. An argument wins over a policy.
 const setting = (q, key) => q.arguments?.[`x-dead-letter-${key}`] ?? q.effective_policy_definition?.[`dead-letter-${key}`];
 
-// exchangesOf returns the exchanges to draw: those with bindings or dead letters, and user-declared ones.
-function exchangesOf({ exchanges, bindings, queues }) {
+// exchangesOf returns the exchanges to draw: those with bindings or dead letters, those on the path, and user-declared ones.
+function exchangesOf({ exchanges, bindings, queues }, path) {
   const bound = new Set(queues.map((q) => setting(q, 'exchange')).filter(Boolean));
+  for (const name of path?.exchanges ?? []) bound.add(name);
   for (const b of bindings) {
     bound.add(b.source);
     if (b.destination_type === 'exchange') bound.add(b.destination);
@@ -56,12 +58,12 @@ function linesOf(bindings, left, right, path, size) {
     const id = `${from} ${toQueue ? 'q' : 'x'}${to}`;
     let line = lines.get(id);
     if (!line) {
-      line = { id, source: b.source, destination: b.destination, curve: curve(y(from), y(to), toQueue, size), keys: [], count: 0, why: undefined };
+      const why = path?.reasons.get(hopID(b.source, b));
+      line = { id, source: b.source, destination: b.destination, curve: curve(y(from), y(to), toQueue, size), keys: [], count: 0, why };
       lines.set(id, line);
     }
     line.count++;
     if (line.keys.length < maxKeys) line.keys.push(b.routing_key);
-    line.why ??= path?.used.get(b);
   }
   return [...lines.values()];
 }
@@ -102,11 +104,12 @@ function deadLettersOf(queues, left, right, { edge, box, width, bend }) {
 
 /**
  * Places exchanges on the left and queues on the right, giving priority to the routing path.
- * @param {import('../ui/topology-data.js').TopologyData} graph @param {object|null} path the result of route() @param {typeof sizes} size
+ * @param {import('../ui/topology-data.js').TopologyData} graph
+ * @param {import('../domain/routing.js').Path|null} path @param {typeof sizes} size
  * @returns {Picture}
  */
 export function layout(graph, path, size) {
-  const exchanges = exchangesOf(graph);
+  const exchanges = exchangesOf(graph, path);
   const types = new Map(exchanges.map((x) => [x.name, x.type]));
   const leftNames = first([...types.keys()], path?.exchanges);
   const left = rows(leftNames);

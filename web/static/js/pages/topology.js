@@ -1,10 +1,13 @@
 /** A diagram of a virtual host's exchanges, bindings and queues that shows where a message would be routed. */
-import { html, cx, useMemo, useMedia } from '../core/dom.js';
+import { html, cx, useMemo, useMedia, useState } from '../core/dom.js';
+import { at, query } from '../core/api.js';
+import { usePoll } from '../core/poll.js';
 import { patchQuery, exchangeHref, queueHref } from '../core/router.js';
 import { count, plural, short } from '../core/format.js';
-import { route } from '../domain/topic.js';
+import { pathOf } from '../domain/routing.js';
 import { Page, Card, Empty, ErrorNote, Loading, Note } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
+import { ArgumentsEditor, toObject } from '../ui/arguments.js';
 import { useScope } from '../ui/shell.js';
 import { useTopology } from '../ui/topology-data.js';
 import { layout, sizes, narrowSizes } from './topology-layout.js';
@@ -17,21 +20,41 @@ export function Topology({ query: q }) {
   const { vhosts, vhost: scope } = useScope();
   const vhost = q.vhost || scope || (vhosts.includes('/') ? '/' : vhosts[0]) || '';
   const start = q.exchange || '';
-  const { graph, error } = useTopology(vhost, start, sizes.most);
+  const [headers, setHeaders] = useState([]);
+  const routing = useRouting(vhost, start, q.key || '', headers);
+  const alternates = routing.answer?.steps.flatMap((step) => step.alternate ?? []) ?? [];
+  const topology = useTopology(vhost, start ? [start, ...alternates] : [], sizes.most);
+  const { graph } = topology;
+  const error = topology.error ?? routing.error;
   return html`
     <${Page} title="Topology" lead=${lead}>
-      <${Question} vhosts=${vhosts} vhost=${vhost} exchanges=${graph?.exchanges || []} start=${start} at=${q.key || ''} />
+      <${Question} vhosts=${vhosts} vhost=${vhost} exchanges=${graph?.exchanges || []} start=${start} at=${q.key || ''}
+        headers=${headers} setHeaders=${setHeaders} />
       ${error && html`<${ErrorNote} error=${error} />`}
       ${!graph && !error && html`<${Loading} />`}
       ${graph?.asks && html`
         <${Card}><${Empty} icon="topology" title="Choose an exchange">
           This virtual host has ${count(graph.total)} queues, too many for one diagram. Choose an exchange above to draw its destinations.
         <//><//>`}
-      ${graph && !graph.asks && html`<${Answered} vhost=${vhost} graph=${graph} start=${start} at=${q.key || ''} />`}
+      ${graph && !graph.asks && html`<${Answered} vhost=${vhost} graph=${graph} answer=${routing.answer} />`}
     <//>`;
 }
 
-function Question({ vhosts, vhost, exchanges, start, at: key }) {
+// useRouting asks the broker where a message would go. While the next answer loads, it keeps the previous one for that exchange.
+function useRouting(vhost, exchange, key, headerRows) {
+  let path = null;
+  let invalid = null;
+  try {
+    const headers = headerRows.length > 0 ? JSON.stringify(toObject(headerRows)) : '';
+    if (exchange) path = at('preview', 'exchanges', vhost, exchange, 'routing') + query({ routing_key: key, headers });
+  } catch (error) {
+    invalid = error;
+  }
+  const { data, error } = usePoll(path);
+  return { answer: data?.exchange === exchange ? data : null, error: invalid ?? error };
+}
+
+function Question({ vhosts, vhost, exchanges, start, at: key, headers, setHeaders }) {
   const named = exchanges.filter((x) => x.name).map((x) => [x.name, `${x.name} (${x.type})`]);
   return html`
     <${Card}><span></span>
@@ -39,32 +62,35 @@ function Question({ vhosts, vhost, exchanges, start, at: key }) {
         <${Select} label="Virtual host" value=${vhost} set=${(v) => patchQuery({ vhost: v, exchange: '' })} options=${vhosts} />
         <${Select} label="Published to" value=${start} set=${(v) => patchQuery({ exchange: v })} options=${[['', 'Choose an exchange'], ...named]} />
         <${Field} label="Routing key" value=${key} set=${(v) => patchQuery({ key: v })} placeholder="order.17.created" />
+        ${start && html`<${ArgumentsEditor} label="Headers" rows=${headers} set=${setHeaders} />`}
       </div>
     <//>`;
 }
 
-function Answered({ vhost, graph, start, at: key }) {
-  const path = useMemo(() => (start ? route(graph, start, key) : null), [graph, start, key]);
+function Answered({ vhost, graph, answer }) {
+  const path = useMemo(() => answer && pathOf(answer), [answer]);
   const size = useMedia('(max-width: 46rem)') ? narrowSizes : sizes;
   const picture = useMemo(() => layout(graph, path, size), [graph, path, size]);
   if (picture.left.length + picture.right.length === 0) {
     return html`
       <${Card}><${Empty} icon="topology" title="Nothing to draw yet">
-        ${start ? `Nothing is bound to “${start}”.` : 'Exchanges and queues of this virtual host, and the bindings between them, appear here.'}
+        Exchanges and queues of this virtual host, and the bindings between them, appear here.
       <//><//>`;
   }
   return html`
-    ${path && html`<${Answer} path=${path} start=${start} at=${key} />`}
+    ${path && html`<${Answer} path=${path} answer=${answer} />`}
     <${Picture} vhost=${vhost} picture=${picture} size=${size} bindings=${graph.bindings.length} asked=${!!path} />`;
 }
 
 const list = (names) => names.slice(0, maxWords).join(', ') + (names.length > maxWords ? ` and ${count(names.length - maxWords)} more` : '');
 
-function Answer({ path, start, at: key }) {
+function Answer({ path, answer }) {
   const names = [...path.queues];
   const more = path.steps.length - maxWords;
+  const outcome = names.length > 0 ? `${path.random ? 'may go' : 'goes'} to ${list(names)}` : 'goes to no queue';
   return html`
-    <${Note} tone=${names.length ? 'ok' : 'warn'} title=${`“${key}” published to ${start} goes to ${names.length ? list(names) : 'no queue'}`}>
+    <${Note} tone=${names.length ? 'ok' : 'warn'} title=${`“${answer.routing_key}” published to ${answer.exchange} ${outcome}`}>
+      ${answer.internal && html`<span class="step">${answer.exchange} is internal, so clients cannot publish to it</span>`}
       ${path.steps.slice(0, maxWords).map((s) => html`<span class="step">${s}</span>`)}
       ${more > 0 && html`<span class="step">and ${count(more)} more</span>`}
     <//>`;

@@ -18,8 +18,10 @@ const source = (b) => (b.source === '' ? unnamed : html`<a class="clip wrapped" 
 const hrefOf = { queue: queueHref, exchange: exchangeHref };
 const target = (b) => html`<a class="clip wrapped" href=${hrefOf[b.destination_type](b.vhost, b.destination)}>${b.destination}</a>`;
 
-/** The path of a binding; properties_key is encoded once more (management-api §10). */
-const path = (b) => at('bindings', b.vhost, 'e', exchangeName(b.source), b.destination_type === 'queue' ? 'q' : 'e', b.destination, b.properties_key);
+// path returns the path of a binding, in which properties_key is encoded once more (management-api §10). Dots are escaped too,
+// because a browser removes the segments . and .. from a path.
+const path = (b) => at('bindings', b.vhost, 'e', exchangeName(b.source), b.destination_type === 'queue' ? 'q' : 'e', b.destination,
+  b.properties_key.replaceAll('.', '%2E'));
 
 const remains = (b) => `Messages ${b.routing_key ? `with the routing key “${b.routing_key}” ` : ''}no longer go `
   + `from “${exchangeLabel(b.source)}” to the ${b.destination_type} “${b.destination}” by this binding`;

@@ -61,6 +61,7 @@ function noteTitle(n) {
     case 'skipped': return `${count(n.count)} ${one ? 'binding is' : 'bindings are'} skipped`;
     case 'in_use': return 'This exchange is in use';
     case 'renames': return 'The cluster gets another name';
+    case 'same_settings': return `“${n.winner}” already has these settings`;
     case 'tie': return `Loses a tie with “${n.winner}”`;
     case 'lower_priority': return `Shadowed by “${n.winner}”`;
     default: return 'The policy has no effect';
@@ -68,7 +69,8 @@ function noteTitle(n) {
 }
 
 /** Says why a policy will not apply, or what an import leaves unchanged. @param {{notes: object[]}} props */
-export const Notes = ({ notes }) => notes.map((n) => html`<${Note} key=${n.text} tone="warn" title=${noteTitle(n)}>${n.text}<//>`);
+export const Notes = ({ notes }) => notes.map((n) => html`
+  <${Note} key=${n.text} tone=${n.reason === 'same_settings' ? 'ok' : 'warn'} title=${noteTitle(n)}>${n.text}<//>`);
 
 /** The broker's ways out, each with its button. The best comes first. @param {{fixes: object[], choose: (fix: object) => void, disabled?: boolean}} props */
 export const Fixes = ({ fixes, choose, disabled }) => fixes.map((fix) => html`

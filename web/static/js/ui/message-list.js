@@ -1,7 +1,7 @@
 /** A list of messages, with the selected one beside it or, on a narrow screen, below its row. */
 import { html, useState, useMedia } from '../core/dom.js';
 import { bytes, count, elapsed, exchangeLabel, time } from '../core/format.js';
-import { deathHistory } from '../domain/dead-letters.js';
+import { deathHistory, reasonText } from '../domain/dead-letters.js';
 import { excerpt } from '../domain/excerpt.js';
 import { Message, MessageTags } from './message.js';
 
@@ -49,6 +49,7 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
 // origin summarises when a message is due, or where it came from.
 function origin(m) {
   if (m.due_at) return `due ${time(m.due_at)}`;
+  if (m.death_reason) return `${reasonText(m.death_reason)} in ${m.death_queue}`; // the cause by which the broker counts
   const last = deathHistory(m.properties?.headers).at(-1);
   if (last) return `${last.what} in ${last.queue}`;
   return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.message_id, m.properties?.content_type].filter(Boolean).join(' · ');

@@ -2,21 +2,21 @@
  * Fetches the exchanges, bindings and queues for the topology diagram: everything in a small virtual host,
  * and only the selected exchange's destinations in a large one.
  */
-import { useState, useEffect } from '../core/dom.js';
 import { at, get, query } from '../core/api.js';
-import { group } from '../core/group.js';
+import { usePoll } from '../core/poll.js';
 
 const small = 1000; // virtual hosts with up to this many queues are fetched in full
 const maxExchanges = 500; // one API page
 const maxSteps = 30; // exchanges followed from the selected one
+const rest = 20; // the pause between two fetches, as a multiple of the time that one takes
 const queueColumns = 'name,messages_ready,arguments,effective_policy_definition';
 const bindingColumns = query({ columns: 'source,destination,destination_type,routing_key' });
 
 /**
  * @typedef {object} TopologyData
+ * @property {string} vhost
  * @property {object[]} exchanges the first 500
  * @property {object[]} bindings except those of the default exchange
- * @property {Map<string, object[]>} from the same by source
  * @property {object[]} queues the first ones
  * @property {number} total how many queues there are
  * @property {boolean} asks whether an exchange has to be chosen before anything is fetched
@@ -25,12 +25,11 @@ const bindingColumns = query({ columns: 'source,destination,destination_type,rou
 const pause = () => new Promise((resolve) => { setTimeout(resolve); });
 const first = (kind, vhost, size, columns, signal) => get(at(kind, vhost) + query({ page: 1, page_size: size, columns }), { signal });
 
-// walk fetches the bindings of an exchange and of the exchanges it routes to.
-async function walk(vhost, start, exchanges, signal) {
-  const known = new Map(exchanges.map((x) => [x.name, x]));
+// walk fetches the bindings of some exchanges, and of the exchanges that those are bound to.
+async function walk(vhost, starts, signal) {
   const seen = new Set();
   const bindings = [];
-  const todo = [start];
+  const todo = [...starts];
   while (todo.length > 0 && seen.size < maxSteps) {
     const name = todo.shift();
     if (!name || seen.has(name)) continue;
@@ -39,46 +38,38 @@ async function walk(vhost, start, exchanges, signal) {
       bindings.push(b);
       if (b.destination_type === 'exchange') todo.push(b.destination);
     }
-    todo.push(known.get(name)?.arguments?.['alternate-exchange']);
   }
   return bindings;
 }
 
-async function fetchTopology(vhost, start, boxes, signal) {
+async function fetchTopology(vhost, starts, boxes, signal) {
+  const [start] = starts;
   const [queues, page] = await Promise.all([
     first('queues', vhost, boxes, queueColumns, signal),
-    first('exchanges', vhost, maxExchanges, 'name,type,arguments', signal),
+    first('exchanges', vhost, maxExchanges, 'name,type', signal),
   ]);
   const exchanges = page.items;
   if (start && !exchanges.some((x) => x.name === start)) {
-    exchanges.push(await get(at('exchanges', vhost, start) + query({ columns: 'name,type,arguments' }), { signal }));
+    exchanges.push(await get(at('exchanges', vhost, start) + query({ columns: 'name,type' }), { signal }));
   }
   const total = queues.total_count;
   const large = total > small;
   let bindings = [];
   if (!large) bindings = (await get(at('bindings', vhost) + bindingColumns, { signal })).filter((b) => b.source !== '');
-  else if (start) bindings = await walk(vhost, start, exchanges, signal);
+  else if (start) bindings = await walk(vhost, starts, signal);
   await pause(); // yield between fetching and drawing, so that key presses are handled
   signal.throwIfAborted();
-  return { exchanges, bindings, from: group(bindings, (b) => b.source, (b) => b), queues: large ? [] : queues.items, total, asks: large && !start };
+  return { vhost, exchanges, bindings, queues: large ? [] : queues.items, total, asks: large && !start };
 }
 
 /**
- * @param {string} vhost @param {string} start the chosen exchange, or ''
+ * @param {string} vhost
+ * @param {string[]} starts the chosen exchange, if any, and then the alternate exchanges on the message's way, to which no binding leads
  * @param {number} boxes how many queues fit in the diagram
  * @returns {{graph: TopologyData|null, error: Error|null}} the previous graph stays until the next has loaded
  */
-export function useTopology(vhost, start, boxes) {
-  const [state, set] = useState({ graph: null, error: null });
-  useEffect(() => {
-    if (!vhost) return undefined;
-    const abort = new AbortController();
-    set((old) => ({ graph: old.vhost === vhost ? old.graph : null, error: null, vhost }));
-    fetchTopology(vhost, start, boxes, abort.signal).then(
-      (graph) => set({ graph, error: null, vhost }),
-      (error) => { if (error.name !== 'AbortError') set({ graph: null, error, vhost }); },
-    );
-    return () => abort.abort();
-  }, [vhost, start]);
-  return state;
+export function useTopology(vhost, starts, boxes) {
+  const id = vhost ? at('bindings', vhost) + query({ from: JSON.stringify(starts) }) : null;
+  const { data, error } = usePoll(id, { rest, load: (signal) => fetchTopology(vhost, starts, boxes, signal) });
+  return { graph: data?.vhost === vhost ? data : null, error };
 }

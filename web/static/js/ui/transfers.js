@@ -12,10 +12,16 @@ import { Icon } from './icons.js';
 import { attempt } from './dialog.js';
 
 const paces = { busy: 1000, quiet: 10000 };
-const tones = { running: 'accent', paused: 'warn', done: 'ok', failed: 'bad', stopped: '' };
+const tones = { running: 'accent', paused: 'warn', done: 'ok', failed: 'bad', stopped: '', 'partly failed': 'warn' };
 const verbs = { move: 'Move', copy: 'Copy', redrive: 'Redrive', delete: 'Delete' };
 const participles = { copy: 'copied', delete: 'deleted' };
 const live = (t) => t.state === 'running' || t.state === 'paused';
+
+// outcome names the state of a transfer. The broker's “done” only says that the transfer has looked at every message.
+function outcome(t) {
+  if (t.state !== 'done' || t.failed === 0) return t.state;
+  return t.moved > 0 ? 'partly failed' : 'failed';
+}
 
 /**
  * The transfers of one queue, or all. Renders nothing if there are none.
@@ -62,7 +68,7 @@ function Transfer({ transfer: t, linked }) {
           <span class="strong">${verbs[t.action] || t.action}</span>${' '}
           ${linked && html`<a href=${href(['messages', t.vhost, t.queue])}>${t.queue}</a>`} ${where(t, linked)}
           ${words && html` <span class="muted">· messages ${words}</span>`}</p>
-        <${Badge} tone=${tones[t.state]}>${t.state}<//>
+        <${Badge} tone=${tones[outcome(t)]}>${outcome(t)}<//>
         ${(may.administer() || session()?.name === t.user) && html`<${Controls} transfer=${t} />`}
       </div>
       <${Bar} transfer=${t} />
@@ -87,7 +93,7 @@ function progress(t) {
 function Bar({ transfer: t }) {
   const share = t.state === 'done' ? 1 : t.total > 0 ? Math.min(1, t.examined / t.total) : 0;
   return html`
-    <div class=${`progress ${tones[t.state]} ${t.state}`} role="progressbar" aria-label=${`${verbs[t.action]} of messages`}
+    <div class=${`progress ${tones[outcome(t)]} ${t.state}`} role="progressbar" aria-label=${`${verbs[t.action]} of messages`}
       aria-valuemin="0" aria-valuemax="100" aria-valuenow=${Math.round(share * 100)}
       aria-valuetext=${`${count(t.examined)} of ${plural(t.total, 'message')} scanned`}>
       <i style=${{ width: `${(share * 100).toFixed(1)}%` }}></i>
