@@ -142,6 +142,12 @@ func restoreRecords(c *call) error {
 	var commands []meta.Command
 	attended := view.Attended()
 	for _, r := range request.Records {
+		if max(len(r.Vhost), len(r.Owner), len(r.Attended)) > policy.MaxName {
+			return badRequest("a name in a record is too long")
+		}
+		if r.Owner != "" && json.Unmarshal(r.Owned, new(string)) != nil {
+			return badRequest("the objects in the record of %s must be a string", r.Owner)
+		}
 		q, isQueue := view.Queue(r.Vhost, r.Attended)
 		_, isVhost := view.Vhost(r.Vhost)
 		switch {
