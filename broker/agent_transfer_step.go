@@ -30,7 +30,7 @@ func (x *transfer) run() {
 		refused = v.Error
 	}
 	about += fmt.Sprintf(" state=%s moved=%d failed=%d examined=%d", v.State, v.Moved, v.Failed, v.Examined)
-	x.audit("transfer.end", about, refused, new(int64(v.Moved)))
+	x.audit("transfer.end", about, refused, &v.Moved)
 	x.table.ended(x)
 	x.notify("changed")
 }

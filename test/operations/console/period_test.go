@@ -94,7 +94,7 @@ func TestCharts_MarkTheEventsOfTheirObject(t *testing.T) {
 func TestCharts_ALinkHasTheSamePeriodAtEveryAge(t *testing.T) {
 	p := start(t).asGuest()
 	p.run(command(emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "Europe/Berlin"}))
-	p.eval("(import(document.querySelector('link[href$=\"ui/period.js\"]').href).then(m => { window.period = m }), true)", new(bool))
+	p.eval("(import('./js/domain/period.js').then(m => { window.period = m }), true)", new(bool))
 	p.until("the module", "window.period")
 	change := time.Date(2026, 10, 25, 1, 0, 0, 0, time.UTC)
 	for _, age := range []time.Duration{5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 7 * 24 * time.Hour} {

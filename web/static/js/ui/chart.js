@@ -5,7 +5,8 @@ import { bytes, byteRate, rate, clock, count, duration, short, time } from '../c
 import { useTheme } from './theme.js';
 import { Help } from './parts.js';
 import { Icon } from './icons.js';
-import { shown, sampleSteps } from './period.js';
+import { sampleSteps } from '../domain/period.js';
+import { shown } from './period.js';
 import { eventMarks, EventList } from './chart-events.js';
 import uPlot from '../../vendor/uplot.js';
 
@@ -54,7 +55,7 @@ export function points({ details, rates }, changes = []) {
  * @param {Map<number, number|null>} all @param {import('./period.js').Period} [period]
  * @returns {Map<number, number|null>}
  */
-export function within(all, period) {
+function within(all, period) {
   if (!period?.until) return all;
   const from = period.until / 1000 - period.age;
   const inside = [...all].filter(([at]) => at > from);
