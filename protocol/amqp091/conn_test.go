@@ -33,6 +33,8 @@ func newFakeBroker(t *testing.T) *fakeBroker {
 	return b
 }
 
+func (*fakeBroker) LimitsSize() bool { return false }
+
 func (b *fakeBroker) record(allowed bool, format string, args ...any) {
 	b.calls = append(b.calls, fmt.Sprintf(format, args...))
 	if !allowed {

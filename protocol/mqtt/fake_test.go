@@ -53,6 +53,10 @@ func newFakeBroker(t testing.TB, s *Server) *fakeBroker {
 	return b
 }
 
+func (*fakeBroker) LimitsSize() bool { return false }
+
+func (*fakeBroker) ShutOut() bool { return false }
+
 // read passes input to the codec, and returns how much of it is used.
 func (b *fakeBroker) read(input []byte) int {
 	p, err := b.codec.Decode(input)

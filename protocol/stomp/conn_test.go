@@ -29,6 +29,8 @@ type fakeChannel struct {
 	number uint16
 }
 
+func (*fake) LimitsSize() bool { return false }
+
 func (*fake) Log() *slog.Logger                  { return slog.New(slog.DiscardHandler) }
 func (*fake) Settings() protocol.Settings        { return protocol.Settings{MaxMessageSize: 1 << 20} }
 func (*fake) Server() protocol.Server            { return protocol.Server{} }
