@@ -199,6 +199,7 @@ func (h *holds) follow(result *meta.Result) {
 		h.sendAway(h.connections())
 	}
 	if ended {
+		h.b.clients.ForgetPlaces(func(vhost string) bool { return !h.has(vhost, "") })
 		h.b.workers.policies.Add(func(*batch) { h.wakeSenders() })
 	}
 }

@@ -46,6 +46,7 @@ func (c *conn) closeTakenOver() {
 func (c *conn) giveUp(k *clientid.Claim, relays map[string]*relay) {
 	b, forwarded := c.b, c.remote.lastForwarded
 	peers := b.clients
+	peers.KeepPlace(c.vhost.name, c.login.allowed.ClientID, func() bool { return b.holds.has(c.vhost.name, "") })
 	waits := peers.SyncServed()
 	for node, r := range relays {
 		if r.consumed && peers.Answers(node) {

@@ -40,9 +40,10 @@ type Claim struct {
 
 // clientIDs holds the claims of a node's connections.
 type clientIDs struct {
-	mu     sync.Mutex
-	claims map[clientID][]*Claim // guarded by mu: oldest first; all but the last are ending
-	clock  uint64                // guarded by mu: the latest claimStamp.time
+	mu      sync.Mutex
+	claims  map[clientID][]*Claim // guarded by mu: oldest first; all but the last are ending
+	clock   uint64                // guarded by mu: the latest claimStamp.time
+	waiting map[clientID]bool     // guarded by mu: see Registry.KeepPlace
 }
 
 // Claim claims a client ID for a connection, and returns the channels that are closed when its previous holders have

@@ -1,6 +1,7 @@
 package clientid
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -25,11 +26,33 @@ func (s *Registry) connectedAmong(clients clientList) (ids []string) {
 	s.ids.mu.Lock()
 	defer s.ids.mu.Unlock()
 	for _, id := range clients.IDs {
-		if len(s.ids.claims[clientID{clients.Vhost, id}]) > 0 {
+		key := clientID{clients.Vhost, id}
+		if len(s.ids.claims[key]) > 0 || s.ids.waiting[key] {
 			ids = append(ids, id)
 		}
 	}
 	return ids
+}
+
+// KeepPlace makes a client that is about to leave count as connected until ForgetPlaces, if isSentAway says that the broker
+// has ended its connection. A restore ends the clients of its virtual hosts, and must not take them for failed clients.
+func (s *Registry) KeepPlace(vhost, id string, isSentAway func() bool) {
+	s.ids.mu.Lock()
+	defer s.ids.mu.Unlock()
+	if !isSentAway() { // asked under the lock, so that ForgetPlaces cannot come in between
+		return
+	}
+	if s.ids.waiting == nil {
+		s.ids.waiting = map[clientID]bool{}
+	}
+	s.ids.waiting[clientID{vhost, id}] = true
+}
+
+// ForgetPlaces undoes KeepPlace for the virtual hosts that admit clients again.
+func (s *Registry) ForgetPlaces(isOpen func(vhost string) bool) {
+	s.ids.mu.Lock()
+	defer s.ids.mu.Unlock()
+	maps.DeleteFunc(s.ids.waiting, func(key clientID, _ bool) bool { return isOpen(key.vhost) })
 }
 
 // Connected returns the set of those clients that are connected to a live node.
