@@ -114,7 +114,14 @@ var samples = map[string]sample{
 	}, func(c *client) {
 		c.put("log", "1", nil)
 		c.read("log", fromFirst, "0", "1")
-		c.shows("queues/%2F/log?columns=next_offset", ":2}")
+		var log struct {
+			Next int64 `json:"next_offset"`
+		}
+		const jump = 1 << 40 // after a restore, new messages have offsets that the stream cannot have used before
+		must.Eventually(c.t, "the stream's next offset is 2, or has jumped", func() bool {
+			c.get("queues/%2F/log", &log)
+			return log.Next == 2 || log.Next > jump
+		})
 	}},
 	"stored offsets": {"Offset", func(c *client) {
 		c.declare("groups", stream)

@@ -59,8 +59,8 @@ func TestRollback(t *testing.T) {
 	must.OK(c.t, c.ch.ExchangeBind("later", "newer", "amq.direct", false, nil))
 	bindings := string(c.Ask(http.MethodGet, "/api/bindings", ""))
 	c.run(0, "restore", "--replace", "--yes", file)
-	traffic.advance()
 	traffic.stop()
+	startLedgerAt(c, 1_000_000).stop() // the restore has ended the publisher's connection, and it connects again
 	c.equal("bindings", string(c.Ask(http.MethodGet, "/api/bindings", "")), bindings)
 	c.check(saved)
 	c.account(owed)

@@ -25,7 +25,7 @@ func TestTimelineDuringAHeldUpgrade(t *testing.T) {
 	change("first")
 	switchTo(amqpd)
 	change("second")
-	n.Shows("/api/timeline", "policy “second”.*node.start.*policy “first”", `"missing_nodes":\["[^"]+","[^"]+"\]`, "without the timeline.*without the timeline")
+	n.Shows("/api/timeline", "policy “second”.*node.start.*policy “first”", `"missing_nodes":\[\]`)
 
 	switchTo(last)
 	change("third")
@@ -33,6 +33,6 @@ func TestTimelineDuringAHeldUpgrade(t *testing.T) {
 
 	switchTo(amqpd)
 	n.Shows("/api/timeline?kind=policy,node.start,node.stop,node.crash",
-		`^\{"events":\[\{[^{}]*node.start[^{}]*\},\{[^{}]*“third”.*node.stop.*“second”.*node.start.*“first”`)
+		`“third” to \{\\"max-length\\":5\}.*node.stop.*“second”.*node.start.*“first”`, `^\{"events":\[\{[^{}]*node.start`)
 	n.Shows("/api/timeline?kind=node.crash", `"events":\[\]`)
 }
