@@ -266,7 +266,9 @@ func (q *localQueue) appendChain(t *batch, first int32) {
 	}
 	q.write(t, func(*stream.Writer) {
 		for i := first; i >= 0; i = t.links[i].next {
-			q.appendOne(t, &t.msgs[t.links[i].msg], t.links[i].stamp)
+			link := &t.links[i]
+			// The batch may have waited for the disk since it was stamped, and the producer's successor may have got its last number.
+			q.appendOne(t, &t.msgs[link.msg], t.producerLifeOf(link.msg).stamp(link.stamp))
 		}
 	})
 	t.scratch.entry = stream.Entry{}
