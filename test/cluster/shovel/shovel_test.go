@@ -86,7 +86,7 @@ var cases = map[string]func(t *testing.T, s site, name string){
 		s.send("amq.topic", "x.bound", 2, 3)
 		s.expect(name, 2, 3)
 		s.awaitStatus(name, "counts unroutable messages", func(st shovelStatus) bool { return st.Unroutable == 2 })
-		s.AwaitLog("routes to no queue")
+		s.AwaitLog("routes a message of a shovel to no queue")
 	},
 	"full": func(_ *testing.T, s site, name string) {
 		// Requeueing a refused message would soon exceed the delivery limit.
