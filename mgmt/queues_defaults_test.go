@@ -57,6 +57,10 @@ func TestConsumers_GetTheDefaultPrefetch(t *testing.T) {
 func TestQueues_AreMirroredByDefault(t *testing.T) {
 	settings := func(i int, o *broker.Options) { o.ClassicReplicas = []int{3, 3, 3, 1}[i] }
 	memcluster.RunWith(t, 4, settings, func(w *memcluster.Cluster) {
+		w.Stop(3) // the Raft leader adds missing replicas, so the node without the setting must not be that leader
+		w.Pass(10 * time.Second)
+		w.Open(3)
+		w.Pass(10 * time.Second)
 		n := apiOf(w, 0)
 		check := func(when string, want map[string]int) {
 			t.Helper()

@@ -99,6 +99,9 @@ func TestCharts_KeepThePastOfANodeThatCrashed(t *testing.T) {
 	p := nodes[0].asGuest()
 	p.visit("nodes", "amqpd@n2")
 	p.says("Gaps: no data")
+	if p.offers("Reset statistics") { // this node has drawn the charts, and would keep them
+		t.Error("the page of another node offers to reset that node's statistics")
+	}
 }
 
 func TestTimeline_CountsLossesWithinTheScope(t *testing.T) {

@@ -50,3 +50,12 @@ func TestTimeline_CountsWhatADeletionTookOnAllNodes(t *testing.T) {
 	nodes[0].Ask(http.MethodDelete, "/api/vhosts/shop", "")
 	nodes[2].Shows("/api/timeline?routine=false", "deleted virtual host “shop” with 4 messages.*deleted queue “b” with 2 messages")
 }
+
+func TestTimeline_OfAQueueHasItsFailover(t *testing.T) {
+	nodes := amqpd.StartCluster(t, 3).Nodes
+	nodes[0].Ask(http.MethodPut, "/api/queues/%2F/orders", `{"durable":true,"arguments":{"x-queue-type":"quorum"}}`)
+	nodes[1].Shows("/api/queues/%2F/orders", `"online":\["[^"]+","[^"]+","[^"]+"\]`)
+	nodes[0].Kill()
+	nodes[1].Shows("/api/timeline?routine=false", `1 queue failed over to \S+ \(“orders”\)`)
+	nodes[1].Shows("/api/timeline?routine=false&vhost=%2F&queue=orders", "down: queue “orders” failed over to")
+}
