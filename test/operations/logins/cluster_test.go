@@ -32,7 +32,7 @@ func session(t *testing.T, a addresses, who login) func(*http.Request) {
 	_, text, cookies := a.call(t, "POST", "/login", "username="+who.user+"&password="+who.password, func(r *http.Request) {
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	})
-	if len(cookies) != 1 {
+	if len(cookies) != 2 || cookies[0].Name != "auth" { // the second cookie is for browsers, and has the port in its name
 		t.Fatalf("no session: %s", text)
 	}
 	return func(r *http.Request) { r.AddCookie(cookies[0]) }
