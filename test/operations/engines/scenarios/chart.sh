@@ -8,13 +8,18 @@ shrink() {
 	kubectl delete pvc data-amqpd-3 data-amqpd-4
 }
 
-# The first pod comes back with an empty volume. Its queue without replicas is lost, and a backup must say what to do.
+# The first pod comes back with an empty volume. A queue with the chart's default replicas keeps its message. The queue that
+# a policy has left without replicas is lost, and a backup must say what to do.
 lose_volume() {
+	pod 0 amqpd queue declare usual
+	pod 0 amqpd publish usual survives
+	pod 0 amqpd ctl set_policy alone '^alone$' '{"ha-mode":"exactly","ha-params":1}'
 	pod 0 amqpd queue declare alone
 	kubectl delete pvc data-amqpd-0 --wait=false
 	replace_pods amqpd-0
 	refuses 'replaced' pod 0 amqpd backup /tmp/backup.zst
 	pod 0 amqpd queue delete alone --yes
+	prints survives pod 0 amqpd consume usual --count 1
 }
 
 # The last pod must not wait for replicas that will not return, which would take two minutes.
