@@ -71,7 +71,7 @@ func queueNames(r *audit.Record, v *Viewer) string {
 }
 
 // isolation finds the times at which a node was frozen or cut off while the rest of the cluster went on. The node then records
-// that the cluster has no leader, which is only its own view. On its return the node learns that the others declared it down.
+// that the cluster has no leader, which is only that node's view. Afterwards the node learns that the cluster had declared it down.
 type isolation struct {
 	returns []int64         // when the node learned that, in Unix ms
 	outages map[int64]int64 // when each finding of a lost majority ended, by its beginning
