@@ -50,13 +50,16 @@ func TestCharts_TheAddressKeepsThePeriod(t *testing.T) {
 	p.eval("(history.back(), true)", new(bool))
 	p.showsRange("10 min")
 
+	n.put("orders", 4, "late order %d")
+	n.must(http.MethodDelete, "/queues/%2F/orders/contents", nil)
 	p.tabTo("the choice of a period", func(f focused) bool { return f.Name == "Period" })
 	p.keys(kb.Enter)
 	p.says("Samples are kept for eight days")
 	p.fits("chart-period-dialog", "")
 	p.tabTo("the button", func(f focused) bool { return f.Name == "Show period" })
 	p.keys(kb.Enter)
-	p.until("ten minutes in the address", minutes+" === 10")
+	p.until("ten minutes and the current one in the address", minutes+" === 11")
+	p.until("the peak of the current minute", `document.querySelector('[aria-label^="Queued messages: Ready max 9"]')`)
 }
 
 func TestCharts_OfferOnlyPeriodsThatCanHaveSamples(t *testing.T) {

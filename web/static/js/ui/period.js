@@ -103,14 +103,17 @@ const localText = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60_00
 
 function PeriodDialog({ range, done }) {
   const [oldest] = useState(Date.now() - range.reach * 1000);
-  const [begins, ends] = bounds(range.period);
+  // The fields hold whole minutes. A period that ends now must include the current minute, or it would miss the newest peak.
+  const newest = (Math.floor(Date.now() / 60_000) + 1) * 60_000;
+  const [begins] = bounds(range.period);
+  const ends = Math.min(range.period.until ?? newest, newest);
   const [from, setFrom] = useState(localText(Math.max(begins, oldest)));
-  const [to, setTo] = useState(localText(Math.min(ends, Date.now())));
+  const [to, setTo] = useState(localText(ends));
   // When summer time ends, a text stands for two moments. A field that was not edited keeps its moment.
   const momentOf = (text, was) => (text === localText(was) ? was - (was % 60_000) : new Date(text).getTime());
-  const [first, last] = [momentOf(from, Math.max(begins, oldest)), momentOf(to, Math.min(ends, Date.now()))];
+  const [first, last] = [momentOf(from, Math.max(begins, oldest)), momentOf(to, ends)];
   const fault = last <= first ? 'The end must be after the beginning.' : undefined;
-  const limits = { type: 'datetime-local', required: true, min: localText(oldest), max: localText(Date.now()) };
+  const limits = { type: 'datetime-local', required: true, min: localText(oldest), max: localText(newest) };
   const send = async () => {
     done(true);
     range.choose(first, last);
