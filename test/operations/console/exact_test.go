@@ -214,6 +214,7 @@ func TestExact_AnEditChangesNothingElse(t *testing.T) {
 	p.fill("Value 4", "1234567890123456789")
 	p.tabTo("the way on", func(f focused) bool { return f.Name == "Use my name" })
 	p.keys(kb.Enter)
+	p.hasFocus("Payload")
 	p.eval("(e => (e.focus(), e.setSelectionRange(4, 8), true))(document.querySelector('dialog textarea'))", new(bool))
 	p.run(command(input.InsertText, input.InsertTextParams{Text: "one\ntwo"}))
 	p.tabTo("the button", func(f focused) bool { return f.Name == "Publish message" })

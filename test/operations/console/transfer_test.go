@@ -116,6 +116,8 @@ func TestMoveAsksBeforeALoss(t *testing.T) {
 	p.press("Move or copy")
 	p.fill("Destination queue", "brief")
 	p.says("will drop the messages that are not consumed within 1m")
+	p.enter("Limit count or rate")
+	p.hasFocus("Maximum count")
 	p.press("Start move")
 	p.says("Transfer the messages anyway?")
 	if left := n.ready("from"); left != 5 {

@@ -1,5 +1,5 @@
 /** The dialog to move, copy or redrive messages. The node runs the transfer, which continues after the page is closed. */
-import { html, useState, useEffect } from '../core/dom.js';
+import { html, useState, useEffect, useLayoutEffect } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { count, plural } from '../core/format.js';
@@ -108,6 +108,9 @@ export function TransferDialog({ vhost, queue, action, filter, done }) {
   const words = describe(filter);
   const [f, on] = useForm({ action, which: words ? 'found' : 'all', kind: 'queue', to: '', key: '', redriveTo: 'queue', rate: '', limit: '' });
   const [more, setMore] = useState(false);
+  useLayoutEffect(() => { // the new fields replace the button that had the focus
+    if (more) document.getElementsByName('transfer-limit')[0].focus();
+  }, [more]);
   const names = useNames(f.kind === 'queue' ? 'queues' : 'exchanges', vhost);
   const cancel = html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`;
   const request = body(f, filter);
@@ -134,7 +137,7 @@ export function TransferDialog({ vhost, queue, action, filter, done }) {
         ${words && html`
           <${Radios} label="Which messages" value=${f.which} set=${on('which')} options=${[['found', `Those ${words}`], all]} />`}
         ${more ? html`
-          <${Field} label="Maximum count" type="number" min="1" value=${f.limit} set=${on('limit')} placeholder="All" hint="messages" />
+          <${Field} label="Maximum count" name="transfer-limit" type="number" min="1" value=${f.limit} set=${on('limit')} placeholder="All" hint="messages" />
           <${Field} label="Maximum rate" type="number" min="1" value=${f.rate} set=${on('rate')} placeholder="Unlimited" hint="messages per second" />`
     : html`<p class="wide"><button type="button" class="btn quiet small edge" onClick=${() => setMore(true)}>Limit count or rate</button></p>`}
         <${Outcome} action=${f.action} preview=${preview} />

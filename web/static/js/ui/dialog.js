@@ -3,6 +3,7 @@ import { html, cx, render, useState, useLayoutEffect, useRef, useId } from '../c
 import { withManualLinks } from './manual-links.js';
 import { Icon } from './icons.js';
 import { ErrorNote } from './parts.js';
+import { useFocusAfter } from './forms.js';
 
 let host = null;
 let open = [];
@@ -134,6 +135,7 @@ function Confirm({ title, notice, text, details, lost, more, action, word, run, 
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
   const id = useId();
+  const sender = useFocusAfter(busy);
   const submit = async (e) => {
     e.preventDefault();
     setBusy(true);
@@ -154,7 +156,7 @@ function Confirm({ title, notice, text, details, lost, more, action, word, run, 
         ${lost?.length > 0 && html`
           <div class="note warn">
             <${Icon} name="warn" />
-            <div class="grow"><p class="strong">What will be lost</p><ul>${lost.map((l) => html`<li>${l}</li>`)}</ul></div>
+            <div class="grow"><p class="strong">What will be lost</p><ul class="bullets">${lost.map((l) => html`<li>${l}</li>`)}</ul></div>
           </div>`}
         ${more?.(done)}
         ${word && html`
@@ -164,7 +166,7 @@ function Confirm({ title, notice, text, details, lost, more, action, word, run, 
           </div>`}
         ${error && html`<${ErrorNote} error=${error} />`}
         <footer><button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>
-        <button class="btn danger fill" disabled=${busy || (word && typed !== word)}>${action}</button></footer>
+        <button ref=${sender} class="btn danger fill" disabled=${busy || (word && typed !== word)}>${action}</button></footer>
       </form>
     <//>`;
 }

@@ -77,6 +77,12 @@ function changesOf(before, now) {
   return before.password_hash === now.password_hash ? lines : [...lines, 'The password has changed.'];
 }
 
+/** @param {HTMLFormElement} form @param {Edit} edit */
+function startAgain(form, edit) {
+  edit.restart();
+  form.reset();
+}
+
 /** Says what has changed behind a form, and offers to start again. @param {{edit: Edit}} props */
 export const Conflict = ({ edit }) => edit.outdated && html`
   <div class="wide">
@@ -85,4 +91,6 @@ export const Conflict = ({ edit }) => edit.outdated && html`
       Saving could undo that, so the broker refuses it.
     <//>
   </div>
-  <div class="wide"><button type="button" class="btn" onClick=${edit.restart}>Start again from the present values</button></div>`;
+  <div class="wide">
+    <button type="button" class="btn" onClick=${(e) => startAgain(e.currentTarget.form, edit)}>Start again from the present values</button>
+  </div>`;

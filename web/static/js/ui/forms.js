@@ -70,21 +70,37 @@ export function useForm(initial) {
 }
 
 /**
- * A form. Its button is disabled while it submits, and errors appear above the button.
+ * A disabled button loses the keyboard's focus. This hook returns a ref for the button that is disabled while busy is
+ * true, and gives the focus back to the button afterwards, unless something else has taken it.
+ * @param {boolean} busy
+ */
+export function useFocusAfter(busy) {
+  const button = useRef(null);
+  const wasBusy = useRef(false);
+  useLayoutEffect(() => {
+    if (wasBusy.current && !busy && document.activeElement === document.body) button.current.focus({ preventScroll: true });
+    wasBusy.current = busy;
+  }, [busy]);
+  return button;
+}
+
+/**
+ * A form. Its button is disabled while it submits, and errors appear above the button. A reset removes the error, and
+ * moves the focus to the first field.
  * @param {{send: () => Promise<*>, button: string, danger?: boolean, disabled?: boolean, extra?: *, cols?: boolean,
  *   label?: string, children: *}} props
  */
 export function Form({ send, button, danger, disabled, extra, cols = true, label, children }) {
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
-  const sender = useRef(null);
-  const sent = useRef(false);
-  useLayoutEffect(() => { // the focus is lost when its button is disabled, or its field is removed
-    if (sent.current && !busy && document.activeElement === document.body) sender.current.focus({ preventScroll: true });
-  }, [busy]);
+  const sender = useFocusAfter(busy);
+  const reset = (e) => {
+    e.preventDefault(); // the values belong to the form's owner
+    setError(null);
+    e.currentTarget.querySelector('input:enabled, select:enabled')?.focus();
+  };
   const submit = async (e) => {
     e.preventDefault();
-    sent.current = true;
     setBusy(true);
     setError(null);
     try {
@@ -96,7 +112,7 @@ export function Form({ send, button, danger, disabled, extra, cols = true, label
     setBusy(false);
   };
   return html`
-    <form class=${cx('form', cols && 'cols')} onSubmit=${submit} aria-label=${label}>
+    <form class=${cx('form', cols && 'cols')} onSubmit=${submit} onReset=${reset} aria-label=${label}>
       ${children}
       ${error && html`<div class="wide"><${ErrorNote} error=${error} /></div>`}
       <div class="wide row send">

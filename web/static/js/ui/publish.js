@@ -45,7 +45,10 @@ function ForeignUser({ properties, set }) {
   const me = session();
   const row = properties.find((p) => p.name === 'user_id' && p.value !== '' && p.value !== me?.name);
   if (!row || !me || me.tags.includes('impersonator')) return null;
-  const useMine = () => set(properties.map((p) => (p === row ? { ...p, value: me.name, type: 'string' } : p)));
+  const useMine = (e) => {
+    e.currentTarget.form.querySelector('textarea').focus(); // this button is about to go
+    set(properties.map((p) => (p === row ? { ...p, value: me.name, type: 'string' } : p)));
+  };
   return html`
     <div class="wide">
       <${Note} tone="warn" title=${`The user_id is “${row.value}”`}
@@ -91,7 +94,7 @@ export function Publish({ vhost, exchange = '', queue, original }) {
       ${original && html`<${Field} label="Exchange" value=${draft.exchange} set=${on('exchange')} required />`}
       ${(original || queue === undefined) && html`<${Field} label="Routing key" value=${draft.key} set=${on('key')} />`}
       <${Select} label="Delivery mode" value=${draft.mode} set=${on('mode')}
-        options=${isUsual ? modes : [...modes, [firstMode, 'As in the original – not persistent']]} />
+        options=${isUsual ? modes : [...modes, [firstMode, 'Unchanged – not persistent']]} />
       <${Select} label="Payload encoding" value=${draft.encoding} set=${on('encoding')} options=${[['string', 'Text'], ['base64', 'Base64']]} />
       <${ArgumentsEditor} label="Headers" rows=${draft.headers} set=${on('headers')} exact />
       <${ArgumentsEditor} label="Properties" rows=${draft.properties} set=${on('properties')} offers=${[...texts, ...numbers]} exact />
