@@ -129,6 +129,33 @@ func TestSeen_APolicyIsNotOverwritten(t *testing.T) {
 	n.shows(path, `"max-length":9007199254740993`)
 }
 
+func TestSeen_AQuotaIsNotOverwritten(t *testing.T) {
+	n := start(t)
+	const limits = "/vhost-limits/%2F"
+	p := n.frozen()
+	p.visit("usage")
+	p.press("Set quotas of /")
+	p.fill("Stored size in MiB", "5")
+	p.fill("Messages a second", "100")
+	n.must(http.MethodPut, limits+"/max-publish-rate", map[string]any{"value": 20})
+	p.keys(kb.Enter)
+	p.says("The stored size has been saved, but the rate has not")
+	p.says("This has changed since you began to edit")
+	p.fits("quota-conflict", "")
+	n.shows(limits, `"max-publish-rate":20`)
+	n.shows(limits, `"max-stored-bytes":5242880`)
+
+	p.enter("Start again from the present values")
+	p.holdsValue("20")
+	p.hasFocus("Stored size in MiB")
+	p.lacks("Somebody else was first")
+	p.fill("Stored size in MiB", "")
+	p.fill("Messages a second", "100")
+	p.keys(kb.Enter)
+	p.closesDialog()
+	n.shows(limits, `"value":{"max-publish-rate":100}`)
+}
+
 func TestSeen_FormsStartFromPresentValues(t *testing.T) {
 	n := start(t)
 	n.must(http.MethodPut, "/users/shop", map[string]any{"password": "pw", "tags": "management"})

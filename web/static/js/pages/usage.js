@@ -1,6 +1,6 @@
 /** What each virtual host, queue and node stores, and the quotas of virtual hosts. */
 import { html } from '../core/dom.js';
-import { at, get, ifVersion, put, request } from '../core/api.js';
+import { at, get, put } from '../core/api.js';
 import { may } from '../core/session.js';
 import { refresh, usePoll } from '../core/poll.js';
 import { href, queueHref, exchangeHref } from '../core/router.js';
@@ -8,6 +8,7 @@ import { bytes, count, plural, rate, rateOf } from '../core/format.js';
 import { Page, Card, Loaded, Empty, Note, Badge } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { Form, Field, useForm } from '../ui/forms.js';
+import { Conflict, useEdit } from '../ui/edit.js';
 import { Dialog, ask, say } from '../ui/dialog.js';
 import { Used, NodeName } from '../ui/used.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
@@ -86,29 +87,52 @@ export function Usage() {
 const faultOf = (text) => (Number(text) >= 0 && Number.isFinite(Number(text)) ? '' : 'Enter a number from 0');
 const cancel = (done) => html`<button type="button" class="btn" onClick=${() => done(false)}>Cancel</button>`;
 
+/**
+ * The state of one quota's field. A limit's value is its version, and a negative value means no limit.
+ * @param {string} vhost @param {Record<string, number>} limits @param {string} name @param {number} unit of the field
+ */
+function useQuota(vhost, limits, name, unit) {
+  const present = name in limits ? { value: limits[name], version: String(limits[name]) } : undefined;
+  const textOf = (limit) => (limit?.value >= 0 ? String(Number((limit.value / unit).toPrecision(7))) : '');
+  const edit = useEdit(name, present, (limit) => ({ text: textOf(limit) }));
+  const { text } = edit.values;
+  const edited = text.trim() !== textOf(edit.base);
+  const save = async () => {
+    if (!edited) return;
+    const path = at('vhost-limits', vhost, name);
+    await (text.trim() === '' ? edit.save(path, undefined, 'DELETE') : edit.save(path, { value: Math.ceil(Number(text) * unit) }));
+  };
+  return { edit, edited, save, field: { value: text, set: edit.on('text'), fault: faultOf(text) } };
+}
+
 function Quotas({ vhost: v, done }) {
-  const before = { size: v.max_stored_bytes === null ? '' : String(Number((v.max_stored_bytes / mebibyte).toPrecision(7))), rate: String(v.max_publish_rate ?? '') };
-  const [f, on] = useForm(before);
-  const save = (name, shown, text, unit) => {
-    const path = at('vhost-limits', v.name, name);
-    const headers = shown === null ? {} : ifVersion(String(shown)); // “none” also stands for a negative limit
-    return text.trim() === '' ? request('DELETE', path, { headers }) : put(path, { value: Math.ceil(Number(text) * unit) }, { headers });
-  };
-  const send = async () => {
-    if (f.size !== before.size) await save('max-stored-bytes', v.max_stored_bytes, f.size, mebibyte);
-    if (f.rate !== before.rate) await save('max-publish-rate', v.max_publish_rate, f.rate, 1);
-    done(true);
-    say(`Quotas of “${v.name}” saved`);
-    refresh();
-  };
+  const poll = usePoll(at('vhost-limits', v.name));
   return html`
     <${Dialog} title=${`Quotas of “${v.name}”`} done=${done}>
-      <${Form} send=${send} button="Save quotas" extra=${cancel(done)} cols=${false} disabled=${Boolean(faultOf(f.size) || faultOf(f.rate))}>
-        <${Field} label="Stored size in MiB" value=${f.size} set=${on('size')} inputmode="decimal" fault=${faultOf(f.size)}
-          hint=${`Publishers are blocked at this size. Now ${bytes(v.stored_bytes)}. Empty means no limit.`} />
-        <${Field} label="Messages a second" value=${f.rate} set=${on('rate')} inputmode="numeric" fault=${faultOf(f.rate)}
-          hint=${`Publishers are slowed to this rate. Now ${rate(v.rate)}. Empty means no limit.`} />
-      <//>
+      <${Loaded} poll=${poll}>${(list) => html`<${QuotaForm} vhost=${v} limits=${list[0]?.value ?? {}} done=${done} />`}<//>
+    <//>`;
+}
+
+function QuotaForm({ vhost: v, limits, done }) {
+  const stored = useQuota(v.name, limits, 'max-stored-bytes', mebibyte);
+  const incoming = useQuota(v.name, limits, 'max-publish-rate', 1);
+  const send = async () => {
+    await stored.save();
+    await incoming.save().catch((error) => {
+      if (stored.edited) error.advice = 'The stored size has been saved, but the rate has not.';
+      throw error;
+    });
+    done(true);
+    say(`Quotas of “${v.name}” saved`);
+  };
+  return html`
+    <${Form} send=${send} button="Save quotas" extra=${cancel(done)} cols=${false} disabled=${Boolean(stored.field.fault || incoming.field.fault)}>
+      <${Field} label="Stored size in MiB" ...${stored.field} inputmode="decimal"
+        hint=${`Publishers are blocked at this size. Now ${bytes(v.stored_bytes)}. Empty means no limit.`} />
+      <${Conflict} edit=${stored.edit} />
+      <${Field} label="Messages a second" ...${incoming.field} inputmode="numeric"
+        hint=${`Publishers are slowed to this rate. Now ${rate(v.rate)}. Empty means no limit.`} />
+      <${Conflict} edit=${incoming.edit} />
     <//>`;
 }
 
