@@ -18,6 +18,7 @@ func TestRetained_FindShowAndDelete(t *testing.T) {
 	p.says("62 messages in /")
 	p.press("Next")
 	p.says("lamp/59")
+	p.fits("retained", `"Retained messages"`)
 	p.fill("Topic begins with", "door/")
 	p.press("Find messages")
 	p.press("Show door/<b>front</b>")

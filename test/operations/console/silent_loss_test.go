@@ -90,7 +90,7 @@ func TestLinks_ShowUnroutableMessagesAndWholeErrors(t *testing.T) {
 	n := start(t)
 	n.queue("in")
 	n.put("in", 7, "%d")
-	n.shovel("astray", "src-queue", "in", "dest-exchange", "amq.direct")
+	n.shovel("archive", "src-queue", "in", "dest-exchange", "amq.direct")
 	n.shovel("locked-out", "src-queue", "other", "dest-uri", "amqp://guest:wrong@"+n.Addr, "dest-queue", "out")
 	n.Shows("/api/links", `"forwarded":7`)
 	p := n.asGuest()

@@ -36,7 +36,8 @@ function endsOf({ kind, details: d }) {
 }
 
 /** @param {string[]} lines */
-const twoLines = ([first, second]) => html`<span class="clip narrow" title=${first}>${first}</span><span class="sub narrow" title=${second}>${second}</span>`;
+const twoLines = ([first, second]) => html`
+  <span class="clip narrow wrapped" title=${first}>${first}</span><span class="sub narrow" title=${second}>${second}</span>`;
 
 const kindOf = (l) => (isShovel(l) ? `${l.static ? 'static ' : ''}shovel` : 'federation');
 const onNode = (l) => html`<span class="sub narrow" title=${l.node}>on ${l.node}</span>`;

@@ -114,7 +114,7 @@ function Topics({ page, search, first, again }) {
       </div>
       ${page.messages.length === 0
     ? html`<${Empty} icon="search" title="No retained message matches">Topics that you may not read are left out.<//>`
-    : html`<${Table} label="Retained messages" columns=${columns(search.vhost, again)} rows=${page.messages} keyOf=${(m) => m.topic} />`}
+    : html`<${Table} label="Retained messages" stacks columns=${columns(search.vhost, again)} rows=${page.messages} keyOf=${(m) => m.topic} />`}
     </section>`;
 }
 

@@ -47,7 +47,7 @@ export function Users() {
     <${Page} title="Users" lead="The users that the broker itself keeps. Each user’s page lists their permissions.">
       ${poll.data?.some((u) => u.name === 'guest') && html`<${GuestNote} />`}
       <${LocalList} id="users" noun="users" rows=${rows} poll=${poll} columns=${columns} keyOf=${(u) => u.name} textOf=${(u) => u.name}
-        empty=${html`<${Empty} icon="user" title="No users" />`} />
+        empty=${html`<${Empty} icon="user" title="No users" />`} stacks />
       <${AddUser} known=${poll.data} />
     <//>`;
 }
