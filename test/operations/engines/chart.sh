@@ -37,10 +37,25 @@ pod() {
 	kubectl exec "amqpd-$1" -c amqpd -- "${@:2}"
 }
 
-# replace_pods ARGUMENT… deletes pods, and waits until three are ready again.
+# pod_ids ARGUMENT… prints the UIDs of pods.
+pod_ids() {
+	kubectl get pod "$@" -o custom-columns=:metadata.uid --no-headers
+}
+
+# are_replaced IDS succeeds if three pods are ready, and none of them has one of those UIDs.
+are_replaced() {
+	kubectl get pods -l app.kubernetes.io/name=amqpd -o json | jq -e --arg old "$1" '
+		[.items[] | select(.metadata.uid | inside($old) | not) | select(.status.containerStatuses[0].ready)] | length == 3'
+}
+
+# replace_pods ARGUMENT… deletes pods, and waits until three are ready again. The wait of kubectl is not used, because it has
+# no time limit, and the StatefulSet gives the new pods the names of the old ones.
 replace_pods() {
-	kubectl delete pod "$@"
-	eventually 240 ready 3
+	local old
+	old=$(pod_ids "$@")
+	kubectl delete pod --wait=false "$@"
+	eventually 240 are_replaced "$old"
+	eventually 60 ready 3
 }
 
 no_pods() {

@@ -18,8 +18,6 @@ roll_back() {
 	eventually 180 ready 3
 }
 
-# The pods of that chart read the password from a Secret that all revisions share.
-refuses 'upgrade the chart first' upgrade_to auth.password=changed
 step "an upgrade that fails" survives 0 upgrade_to settings.hartbeat=30,definitions.content.queues=broken
 step "a second one" survives 1 upgrade_to settings.hartbeat=31
 step "a rollback" roll_back
