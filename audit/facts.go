@@ -11,7 +11,12 @@ type Facts struct {
 	// Messages is how many messages the action has removed or moved. It is nil if they were not counted.
 	Messages *int64 `json:"messages,omitempty"`
 	Transfer string `json:"transfer,omitempty"` // what a transfer does: "move", "copy", "redrive" or "delete"
-	// Target is the type of the object that a publish goes to: "queue" or "exchange".
+	// Destination is the name of the queue or exchange that a move or a copy goes to.
+	Destination string `json:"destination,omitempty"`
+	Failed      int64  `json:"failed,omitempty"`  // how many messages a transfer could not deliver
+	Stopped     bool   `json:"stopped,omitempty"` // whether a transfer was stopped before its end
+
+	// Target is the type of the object that a publish or a transfer goes to: "queue" or "exchange".
 	Target string `json:"target,omitempty"`
 	Queue  string `json:"queue,omitempty"` // the destination of a binding
 

@@ -18,8 +18,7 @@ func factsInDetail(r *Record) (f Facts) {
 	case "queue.purge", "message.delete":
 		count("messages")
 	case "transfer.begin", "transfer.end":
-		count("moved")
-		f.Transfer = field(r.Detail, "action")
+		f.readTransfer(r.Detail)
 	case "message.publish":
 		f.Target = field(r.Detail, "to")
 	case "binding.put", "binding.delete":
@@ -29,6 +28,22 @@ func factsInDetail(r *Record) (f Facts) {
 		_, f.Definition, _ = strings.Cut(r.Detail, " definition=")
 	}
 	return f
+}
+
+// readTransfer reads a detail such as "id=7 action=move to=queue:old orders state=done moved=2 failed=0". The destination is
+// not quoted, and may contain spaces.
+func (f *Facts) readTransfer(detail string) {
+	request, result, _ := strings.Cut(detail, " state=")
+	result = "state=" + result
+	f.Transfer, f.Stopped = field(request, "action"), field(result, "state") == "stopped"
+	f.Failed, _ = strconv.ParseInt(field(result, "failed"), 10, 64) // 0 at the beginning of a transfer
+	moved, err := strconv.ParseInt(field(result, "moved"), 10, 64)
+	if err == nil {
+		f.Messages = &moved
+	}
+	_, to, _ := strings.Cut(request, " to=")
+	to, _, _ = strings.Cut(to, " key:")
+	f.Target, f.Destination, _ = strings.Cut(strings.TrimSuffix(to, "-of-first-death"), ":")
 }
 
 // field returns the value of a key in the detail of a record, which consists of pairs such as key=7 and key="a b".

@@ -17,7 +17,8 @@ import (
 // run is the transfer's goroutine. It moves messages in steps until the transfer ends.
 func (x *transfer) run() {
 	about := x.request.describe(x.view.ID)
-	x.audit("transfer.begin", about, "", nil)
+	facts := x.request.facts()
+	x.audit("transfer.begin", about, "", facts)
 	x.reported = TransferRunning
 	x.notify("created")
 	for x.await() {
@@ -30,17 +31,34 @@ func (x *transfer) run() {
 		refused = v.Error
 	}
 	about += fmt.Sprintf(" state=%s moved=%d failed=%d examined=%d", v.State, v.Moved, v.Failed, v.Examined)
-	x.audit("transfer.end", about, refused, &v.Moved)
+	facts.Messages, facts.Failed, facts.Stopped = &v.Moved, v.Failed, v.State == TransferStopped
+	x.audit("transfer.end", about, refused, facts)
 	x.table.ended(x)
 	x.notify("changed")
 }
 
 // audit writes an audit entry for the transfer.
-func (x *transfer) audit(action, about, refused string, moved *int64) {
+func (x *transfer) audit(action, about, refused string, facts audit.Facts) {
 	x.agent.b.Audit(AuditEvent{
 		Actor: x.agent.who, Action: action, Vhost: x.agent.vhost.name, Object: x.request.Queue, Detail: about, Refused: refused,
-		Facts: audit.Facts{Transfer: string(x.request.Action), Messages: moved},
+		Facts: facts,
 	})
+}
+
+// facts returns the fields of the request from which the timeline makes its text.
+func (r *TransferRequest) facts() audit.Facts {
+	f := audit.Facts{Transfer: string(r.Action)}
+	switch {
+	case r.ToQueue != nil:
+		f.Target, f.Destination = "queue", *r.ToQueue
+	case r.ToExchange != nil:
+		f.Target, f.Destination = "exchange", *r.ToExchange
+	case r.RedriveToQueue:
+		f.Target = "queue"
+	case r.Action != TransferDelete:
+		f.Target = "exchange"
+	}
+	return f
 }
 
 // describe formats the request for the audit log.

@@ -151,14 +151,9 @@ func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 			return "deleted " + cmp.Or(nouns[noun(r.Action)], "queue") + " " + object + " with " + count, ""
 		}
 	case "transfer.begin":
-		if facts.Transfer == "delete" {
-			return "began to delete messages from queue " + object, ""
-		}
+		return "began to " + facts.Transfer + " messages from queue " + object + destination(facts), ""
 	case "transfer.end":
-		if facts.Transfer == "delete" {
-			return "deleted " + count + " from queue " + object, r.Detail
-		}
-		return "ran a " + facts.Transfer + " of " + count + " from queue " + object, r.Detail
+		return transferred[facts.Transfer] + " " + count + " from queue " + object + destination(facts), shortfall(facts)
 	case "policy.put", "operator-policy.put":
 		detail = "pattern " + quoted(facts.Pattern) + ", applied to " + facts.ApplyTo + ", priority " + facts.Priority
 		return "set " + nouns[noun(r.Action)] + " " + object + " to " + facts.Definition, detail
@@ -180,6 +175,34 @@ func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 	return "ran " + r.Action + " on " + object, r.Detail
 }
 
+// transferred has the past tense of each kind of transfer.
+var transferred = map[string]string{"move": "moved", "copy": "copied", "redrive": "redrove", "delete": "deleted"}
+
+// destination says where a transfer takes its messages, as the end of a sentence.
+func destination(facts *audit.Facts) string {
+	switch {
+	case facts.Transfer == "delete":
+		return ""
+	case facts.Transfer != "redrive":
+		return " to " + facts.Target + " " + quoted(cmp.Or(facts.Destination, "amq.default"))
+	case facts.Target == "queue":
+		return " to their source queues"
+	}
+	return " to their original exchanges"
+}
+
+// shortfall says what a transfer has left undone, or returns "" if it has done everything.
+func shortfall(facts *audit.Facts) string {
+	var parts []string
+	if facts.Stopped {
+		parts = append(parts, "stopped before the end")
+	}
+	if facts.Failed > 0 {
+		parts = append(parts, messages(&facts.Failed)+" could not be transferred")
+	}
+	return strings.Join(parts, " · ")
+}
+
 // nouns name the objects of the actions that end in put and delete.
 var nouns = map[string]string{
 	"policy": "policy", "operator-policy": "operator policy", "vhost": "virtual host", "global-parameter": "global parameter",
@@ -194,7 +217,7 @@ var phrases = map[string]string{
 	"user.put": "created or changed user %", "vhost.put": "created or changed virtual host %", "setting.put": "changed the setting %",
 	"queue.pause": "paused queue %", "queue.resume": "resumed queue %", "queue.set-arguments": "changed the arguments of queue %",
 	"queue.move-lead": "moved the leader of queue %", "queue.force-lead": "promoted a replica of queue % that was not in sync",
-	"queue.rebalance": "rebalanced the queues", "transfer.begin": "began to transfer messages from queue %",
+	"queue.rebalance": "rebalanced the queues",
 	"message.publish": "published to %", "message.consume": "consumed from queue %", "trace.start": "started a trace",
 	"connection.close": "closed connection %", "connection.close-all": "closed the connections of user %",
 	"node.drain": "drained node %", "node.revive": "resumed node %", "node.forget": "removed node %", "node.register": "registered node %",

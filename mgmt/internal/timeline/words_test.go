@@ -3,6 +3,7 @@ package timeline
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"testing"
 
 	"amqpd/audit"
@@ -77,4 +78,23 @@ func TestRead_LeavesOutTheViewOfAFrozenNode(t *testing.T) {
 	recorder.Record(&Check{At: second(500), Findings: []Finding{outage}})
 	wantStory(t, all(t, Query{Limit: 10, NoRoutine: true}, administrator, frozen, other),
 		"10 The cluster declared node node-0 down.", "25 Node node-0 is back in the cluster.", "500 No leader.")
+}
+
+func TestRead_TellsATransferInWords(t *testing.T) {
+	trail := newTrail(t)
+	redrive := audit.Facts{Transfer: "redrive", Target: "queue", Messages: new(int64(0)), Failed: 3}
+	actWith(trail, 1, "transfer.end", "dead", redrive, "detail", "id=1 action=redrive")
+	act(trail, second(2), "transfer.begin", "released", "detail", "id=2 action=copy to=exchange:x key:k")
+	act(trail, second(3), "transfer.end", "released", "detail", "id=3 action=move to=queue:a b state=stopped moved=2 failed=0 examined=2")
+	entries := all(t, Query{Limit: 10}, administrator, trail)
+	wantStory(t, entries,
+		"1 User “ann” redrove 0 messages from queue “dead” to their source queues.",
+		"2 User “ann” began to copy messages from queue “released” to exchange “x”.",
+		"3 User “ann” moved 2 messages from queue “released” to queue “a b”.")
+	for i, want := range []string{"stopped before the end", "", "3 messages could not be transferred"} { // newest first
+		got, _, _ := strings.Cut(entries[i].Detail, "from ") // the client's address follows
+		if strings.TrimSuffix(got, " · ") != want {
+			t.Errorf("the detail of entry %d is %q, want %q", i+1, entries[i].Detail, want)
+		}
+	}
 }
