@@ -36,7 +36,7 @@ func TestPreview_FollowsDeadLetters(t *testing.T) {
 		{"spare", "", moves},
 		{"outer", "a.b", moves},
 		{"", "work", moves},
-		{"misspelt", "", drops + "“misspelt” does not exist."},
+		{"misspelt", "", drops + "“misspelt” will not exist after this change."},
 		{"unbound", "", drops + "“unbound”" + nowhere},
 		{"outer", "b.a", drops + "“outer”" + nowhere},
 		{"", "misspelt", drops + "“amq.default”" + nowhere},
@@ -55,11 +55,11 @@ func TestPreview_FollowsDeadLetters(t *testing.T) {
 	const dlx, ae = `{"pattern":"^old$","definition":{"dead-letter-exchange":%q}}`, `{"pattern":"^unbound$","definition":{"alternate-exchange":%q}}`
 	n.want(201, "", "PUT", "/api/policies/%2F/dlx", fmt.Sprintf(dlx, "amq.fanout"))
 	n.wantSaid("/policies/%2F/dlx", fmt.Sprintf(dlx, "spare"))
-	n.wantSaid("/policies/%2F/dlx", fmt.Sprintf(dlx, "new"), "old will drop messages that are rejected or expire. The dead-letter exchange “new” does not exist.")
+	n.wantSaid("/policies/%2F/dlx", fmt.Sprintf(dlx, "new"), "old will drop messages that are rejected or expire. The dead-letter exchange “new” will not exist after this change.")
 	n.wantSaid("/definitions/%2F", `{"policies":[{"name":"dlx",`+fmt.Sprintf(dlx, "new")[1:]+`],"exchanges":[{"name":"new","type":"fanout"}],
 		"bindings":[{"source":"new","destination":"work","destination_type":"queue","routing_key":""}]}`)
 	n.want(201, "", "PUT", "/api/policies/%2F/ae", fmt.Sprintf(ae, "amq.fanout"))
-	n.wantSaid("/policies/%2F/ae", fmt.Sprintf(ae, "new"), "The exchange unbound will drop messages that match no binding. The alternate exchange “new” does not exist.")
+	n.wantSaid("/policies/%2F/ae", fmt.Sprintf(ae, "new"), "The exchange unbound will drop messages that match no binding. The alternate exchange “new” will not exist after this change.")
 }
 
 // Without a dead-letter routing key, each dead letter keeps its own key, so any binding of a direct exchange may be needed.

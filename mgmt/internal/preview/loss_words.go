@@ -44,13 +44,13 @@ func (l *loss) sentence(g *group) string {
 	case "alternate-exchange":
 		text = fmt.Sprintf("will lose %s alternate exchange, so %s will drop messages that match no binding", its, it)
 	case importplan.KeyAlternateRoute:
-		return fmt.Sprintf("%s %s drop messages that match no binding. %s", subject, either(l.Fate.Drops(), "will", "may"), obstruction("alternate exchange", l.Fate))
+		return fmt.Sprintf("%s %s drop messages that match no binding. %s", subject, either(l.Fate.Drops(), "will", "may"), obstruction("alternate exchange", l.Fate, missingAfter))
 	case importplan.KeyDelayedRoute:
 		text = fmt.Sprintf("may drop the delayed messages that wait in %s, because a binding on their way is removed", either(one, "it", "them"))
 	default:
 		text = "may lose messages because of " + l.Key
 	}
-	return subject + " " + text + "." + explained(l.Fate) + either(l.unknown, " What "+either(one, "the queue holds", "the queues hold")+" is not known now.", "")
+	return subject + " " + text + "." + explained(l.Fate, missingAfter) + either(l.unknown, " What "+either(one, "the queue holds", "the queues hold")+" is not known now.", "")
 }
 
 // excess says which messages a length limit removes from the queues in g.
@@ -79,10 +79,16 @@ func routeLoss(f importplan.Fate) string {
 	return either(f.Drops(), "will", "may") + " drop messages that are rejected or expire"
 }
 
+// The words for a missing exchange. The preview of a change describes the time after the change, which may delete the exchange.
+const (
+	missingNow   = "does not exist"
+	missingAfter = "will not exist after this change"
+)
+
 // explained returns the sentences, each after a space, that say why dead letters will not be safe. It returns "" if they will.
-func explained(f importplan.Fate) (text string) {
+func explained(f importplan.Fate, missing string) (text string) {
 	if f.Kind >= importplan.SomeKeys {
-		text = " " + obstruction("dead-letter exchange", f)
+		text = " " + obstruction("dead-letter exchange", f, missing)
 	}
 	switch {
 	case f.TargetFull:
@@ -94,11 +100,11 @@ func explained(f importplan.Fate) (text string) {
 }
 
 // obstruction says why not all messages get past the exchange of a fate.
-func obstruction(role string, f importplan.Fate) string {
+func obstruction(role string, f importplan.Fate, missing string) string {
 	name := "The " + role + " " + quoted(either(f.Exchange == "", "amq.default", f.Exchange))
 	switch f.Kind {
 	case importplan.NoExchange:
-		return name + " does not exist."
+		return name + " " + missing + "."
 	case importplan.NoQueue:
 		return name + " routes them to no other queue."
 	}

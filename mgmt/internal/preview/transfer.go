@@ -110,7 +110,7 @@ func (t *Transfer) judge(vhost *topology, from *broker.QueueOutcome, ask *broker
 			t.Notes = append(t.Notes, lackOfRoom(name, r))
 			continue
 		}
-		sentence := "The queue " + quoted(name) + " " + arrivalLoss(r) + "." + explained(r.Fate)
+		sentence := "The queue " + quoted(name) + " " + arrivalLoss(r) + "." + explained(r.Fate, missingNow)
 		if needsConsent(r, ask, c.Is) && (r.Key != "delivery-limit" || !hasDefaultLimit) {
 			t.Warnings = append(t.Warnings, sentence)
 		} else {

@@ -177,7 +177,12 @@ func TestExchange_DeletionNamesWhatDependsOnIt(t *testing.T) {
 	p.press("Cancel")
 
 	n.must(http.MethodPost, "/bindings/%2F/e/spare/q/kept", map[string]any{})
+	p.says("Unbind")
+	p.enter("Unbind spare")
+	p.asks("The dead-letter exchange “spare” routes them to no other queue.")
+	p.press("Cancel")
 	p.press("Delete exchange")
+	p.asks("The dead-letter exchange “spare” will not exist after this change.")
 	p.asks("orders will drop messages that are rejected or expire")
 	p.asks("The exchange events will drop messages that match no binding")
 	p.asks("1 binding")

@@ -10,7 +10,8 @@ import { SmallTable } from './table.js';
 import { Badge, Empty } from './parts.js';
 import { Form, Field, Select, useForm } from './forms.js';
 import { ArgumentsEditor, toObject } from './arguments.js';
-import { confirm, say } from './dialog.js';
+import { attempt, say, useOneAtATime } from './dialog.js';
+import { confirmChange, previewOf } from './change-preview.js';
 import { useNames } from './choices.js';
 
 const unnamed = html`<span class="muted">(AMQP default)</span>`;
@@ -26,16 +27,20 @@ const path = (b) => at('bindings', b.vhost, 'e', exchangeName(b.source), b.desti
 const remains = (b) => `Messages ${b.routing_key ? `with the routing key “${b.routing_key}” ` : ''}no longer go `
   + `from “${exchangeLabel(b.source)}” to the ${b.destination_type} “${b.destination}” by this binding`;
 
-function unbind(b) {
-  return confirm({
+async function unbind(b) {
+  const deletion = { path: `${path(b)}/deletion` };
+  return confirmChange(deletion, await previewOf(deletion), {
     title: 'Unbind?', action: 'Unbind',
     lost: [remains(b)],
     run: () => del(path(b)), said: 'Binding removed', next: refresh,
   });
 }
 
-const Unbind = ({ binding: b }) => html`
-  <button type="button" class="btn danger small" onClick=${() => unbind(b)} aria-label=${`Unbind ${b.source} ${b.routing_key}`}>Unbind</button>`;
+function Unbind({ binding: b }) {
+  const begin = useOneAtATime(() => attempt(() => unbind(b)));
+  return html`
+    <button type="button" class="btn danger small" onClick=${begin} aria-label=${`Unbind ${b.source} ${b.routing_key}`}>Unbind</button>`;
+}
 
 const unmatchedHint = 'No message has matched this key since the binding was added, or since the nodes started';
 

@@ -89,7 +89,7 @@ export function GetMessages({ vhost, queue }) {
     <//>
     <div aria-live="polite" class="stack">
       ${got && got.length === 0 && html`<${Note} title="No message was ready">Messages that are unacknowledged or delayed cannot be taken.<//>`}
-      ${got?.length > 0 && html`<p class="muted">${count(got[got.length - 1].message_count)} ready messages remained in the queue.</p>`}
+      ${got?.length > 0 && html`<p class="muted">${plural(got[got.length - 1].message_count, 'ready message')} remained in the queue.</p>`}
       <${Messages} messages=${requeued} />
       ${removed.length > 0 && html`<${Removed} queue=${queue} messages=${removed} forget=${() => setRemoved(() => [])} />`}
     </div>`;
