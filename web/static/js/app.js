@@ -7,6 +7,7 @@ import { applyTheme } from './ui/theme.js';
 import { Shell } from './ui/shell.js';
 import { Loading, Page, Empty, Note } from './ui/parts.js';
 import { closeAll } from './ui/dialog.js';
+import { keepFocus } from './ui/focus.js';
 import { Login } from './pages/login.js';
 import { find } from './routes.js';
 
@@ -73,5 +74,6 @@ function watchSession() {
 }
 
 applyTheme();
+keepFocus();
 watchSession();
 render(html`<${View} />`, document.getElementById('app'));

@@ -128,10 +128,10 @@ export function Queues({ query }) {
   return html`
     <${Page} title="Queues" lead="Where messages wait for consumers."
       actions=${may.operate() && html`<button type="button" class="btn primary" onClick=${add}><${Icon} name="plus" />Add a queue</button>`}>
-      <${Selected} selection=${selection} several=${several} />
       <${ServerList} id="queues" noun="queues" path=${vhost ? at('queues', vhost) : '/queues'} columns=${columns(several, clustered, selection)}
         keyOf=${keyOf} empty=${none} tools=${selectPage} params=${{ last_known: true }} filters=${filters}
         below=${html`<${QueueFilters} query=${query} vhost=${vhost} chosen=${several ? chosen : vhost} />`} />
       <${InDelayedExchanges} />
+      <${Selected} selection=${selection} several=${several} />
     <//>`;
 }

@@ -116,7 +116,7 @@ export function Form({ send, button, danger, disabled, extra, cols = true, label
       ${children}
       ${error && html`<div class="wide"><${ErrorNote} error=${error} /></div>`}
       <div class="wide row send">
-        <button ref=${sender} class=${cx('btn', danger ? 'danger fill' : 'primary')} disabled=${busy || disabled}>${button}</button>${extra}
+        <button ref=${sender} aria-busy=${busy} class=${cx('btn', danger ? 'danger fill' : 'primary')} disabled=${busy || disabled}>${button}</button>${extra}
       </div>
     </form>`;
 }
