@@ -9,7 +9,7 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /amqpd ./cmd/amqpd && packaging/install /amqpd /programs
-RUN go run ./internal/licences >/LICENSES.txt
+RUN go run ./packaging/licences >/LICENSES.txt
 
 # Both variants include CA certificates for loading definitions over HTTPS, Python for rabbitmqadmin, and the
 # programs that probes, hooks and entry points written for RabbitMQ's and Bitnami's images call. The user has

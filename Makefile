@@ -12,7 +12,7 @@ VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 # All targets compile with the same flags, so that each package is compiled once. They leave out the data for
 # debuggers, which stack traces and profiles do not need, and inlining in the COLD packages, off the path of messages.
 # That list is short because each pattern costs go test a second. With -trimpath, all clones share the build cache.
-COLD = github.com google.golang.org amqpd/mgmt amqpd/server amqpd/ctl
+COLD = github.com google.golang.org amqpd/mgmt amqpd/server amqpd/internal/cli/ctl
 ifeq ($(origin USER_GOFLAGS),undefined)
 export USER_GOFLAGS := $(shell go env GOFLAGS)
 endif
@@ -43,7 +43,7 @@ profile: build ## renew the CPU profile by which the compiler optimizes the bina
 	packaging/profile ./amqpd
 
 docs: ## regenerate the parts of the docs that come from tables in the code
-	go test -vet=off ./internal/config ./ctl ./mgmt/metrics ./policy ./internal/generation -run Docs -update
+	go test -vet=off ./internal/config ./internal/cli/ctl ./mgmt/metrics ./internal/policy ./internal/rabbitmq/generation -run Docs -update
 
 help: ## this list
 	@awk -F ':.* ## ' '/^[a-z0-9-]+:.* ## / { printf "make %-16s %s\n", $$1, $$2 }' Makefile
@@ -56,7 +56,7 @@ except = $$(go list ./... | grep -vE '$1')
 QUICK = ^amqpd/test/(protocol/amqp091|storage/(crash|powercut)|cluster/failover|operations/upgrade|sim/overlay)$$
 SYSTEM = ^amqpd/test/operations/(containers|docs)$$
 
-# TEST_SEED gives the random tests their seeds (internal/testseed). The fixed seed replays known cases, so that a result
+# TEST_SEED gives the random tests their seeds (internal/plumbing/testseed). The fixed seed replays known cases, so that a result
 # depends only on the code. The targets that run everything search for new cases with a drawn seed.
 FIXED_SEED = 1
 DRAWN_SEED := $(shell od -An -N4 -tu4 /dev/urandom | awk '{ print 1000 + $$1 % 1000000000 }')
@@ -70,7 +70,7 @@ pass = TEST_SEED=$(or $(TEST_SEED),$(FIXED_SEED)) go run ./test/tools/runner tes
 
 test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store ONLY=TestName selects some
 	@echo "Compiling and running the tests. The first time, this takes about five minutes on two cores."
-	@$(call pass,quick,./amqp ./store ./cluster ./broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/)) -p 6
+	@$(call pass,quick,./amqp ./store ./internal/cluster ./internal/broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/)) -p 6
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
 WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt \
@@ -122,7 +122,7 @@ console-types:
 
 # A stage of the gate has at most one pass, as its last command, because a second run replaces the result of the whole stage.
 gate-race: tested
-	@GORACE="$(RACE_OPTIONS)" $(call pass,race,./broker/... ./mirror/link ./mgmt/...) -race -p 2 -parallel 6
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race,./internal/broker/... ./internal/auth/... ./mirror/transport ./mgmt/...) -race -p 2 -parallel 6
 
 # The protocols with their ledgers, the held upgrade with its way back, and the last release on our data.
 GATE_PROCESSES = ./test/protocol/mqtt ./test/operations/statekinds ./test/protocol/amqp10 ./test/protocol/stomp ./test/protocol/streams \
@@ -169,14 +169,14 @@ vulnerabilities: ## ask Go's vulnerability database about the code that amqpd ca
 
 # The race detector would find nothing in packages without goroutines, nor in test/, whose broker is another
 # process (except in test/storage/powercut). Under it, store, stream and cluster check only a sample of their faults and seeds.
-SERIAL = ^amqpd/(amqp|policy|queue|schedule|cluster/meta|mirror|internal/manual|test|test/.*)$$
+SERIAL = ^amqpd/(amqp|internal/policy|queue|queue/schedule|internal/cluster/meta|mirror|web/manual|test|test/.*)$$
 RACING = $(call except,$(SERIAL)) ./test/storage/powercut
 # Clearing the shadow of a large allocation in place saves the page faults of mapping it again.
 RACE_OPTIONS = atexit_sleep_ms=0 clear_shadow_mmap_threshold=1073741824
 PLAIN = $$(go list ./... | grep -E '$(SERIAL)' | grep -v powercut) ./store
 unit-race: tested ## all concurrent packages under the race detector, which needs a C compiler
 	@GORACE="$(RACE_OPTIONS)" $(call pass,race,$(RACING)) -race -p 3 -parallel 6
-	@$(call pass,race,./cluster/meta,Beside) -race
+	@$(call pass,race,./internal/cluster/meta,Beside) -race
 
 # Sessions, shovels and federation are tested mainly through processes. A node writes its races to a file, because a test
 # may kill it, or expect it to fail. Under the detector, the default password hash would take seconds.
@@ -191,7 +191,7 @@ race-nodes: last-release ## the suites of protocols and links, on nodes that are
 # The broker's tests again, each on the only node of a cluster, and test/protocol/amqp091 again with the
 # clients on one node and the queues on another.
 unit-in-cluster: tested ## the broker's tests and test/protocol/amqp091 in a cluster
-	@BROKER_IN_CLUSTER=1 $(call pass,cluster,./broker) -parallel 6
+	@BROKER_IN_CLUSTER=1 $(call pass,cluster,./internal/broker) -parallel 6
 	@AMQPD_BINARY=$(CURDIR)/test/tools/remote-queues $(call pass,cluster,./test/protocol/amqp091) -count=1
 
 behaviour-4: tested ## test/protocol/amqp091 with the defaults of RabbitMQ 4

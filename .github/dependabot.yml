@@ -9,7 +9,7 @@ updates:
     groups:
       modules:
         patterns: ["*"]
-        # These two get proposals of their own, because the assumptions in cluster/doc.go must be checked for each.
+        # These two get proposals of their own, because the assumptions in internal/cluster/doc.go must be checked for each.
         exclude-patterns: [github.com/hashicorp/raft, github.com/hashicorp/memberlist]
   - package-ecosystem: github-actions
     directory: /

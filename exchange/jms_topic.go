@@ -1,6 +1,6 @@
 package exchange
 
-import "amqpd/internal/selector"
+import "amqpd/internal/protocol/selector"
 
 // jmsTopic ignores keys, and routes to the bindings whose selectors the message passes. A binding without a
 // selector gets every message.

@@ -1,6 +1,6 @@
 package exchange
 
-import "amqpd/internal/selector"
+import "amqpd/internal/protocol/selector"
 
 // Result is the output of Route. The zero value is ready to use, and reusing a Result avoids
 // allocations. It is not safe for concurrent use.

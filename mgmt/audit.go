@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"amqpd/audit"
-	"amqpd/broker"
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/audit"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/broker"
 )
 
 // audited writes an audit record of an action by the caller. Changes to definitions and queues need no

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/audit"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/kv"
+	"amqpd/internal/api/audit"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/kv"
 	"amqpd/store"
 )
 

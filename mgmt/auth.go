@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"sync"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
 )
 
 // whoami handles GET /api/whoami.
@@ -51,7 +51,7 @@ type attempts struct {
 	since map[string]broker.LoginCounts // by protocol; guarded by mu
 }
 
-var attemptShape = shape.Of[broker.LoginCounts]{
+var attemptShape = jsonshape.Of[broker.LoginCounts]{
 	{"protocol", func(l broker.LoginCounts) value { return str(l.Protocol) }},
 	{"auth_attempts", func(l broker.LoginCounts) value { return integer(l.Succeeded + l.Failed) }},
 	{"auth_attempts_failed", func(l broker.LoginCounts) value { return integer(l.Failed) }},

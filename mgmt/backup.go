@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // getBackup handles GET /api/backup. An error after the first byte is reported inside the archive.

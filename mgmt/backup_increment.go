@@ -13,8 +13,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"amqpd/internal/archive"
-	"amqpd/policy"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/policy"
 )
 
 // postIncrement handles POST /api/backup/increment. An error after the first byte is reported inside the archive.

@@ -11,13 +11,13 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/mgmt/internal/termhash"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/termhash"
 )
 
 // bindingShape is the JSON form of a binding (management-api §10).
-var bindingShape = shape.Of[*meta.Binding]{
+var bindingShape = jsonshape.Of[*meta.Binding]{
 	{"source", func(b *meta.Binding) value { return str(b.Source) }},
 	{"vhost", func(b *meta.Binding) value { return str(b.Vhost) }},
 	{"destination", func(b *meta.Binding) value { return str(b.Destination) }},
@@ -28,7 +28,7 @@ var bindingShape = shape.Of[*meta.Binding]{
 		}
 		return str(b.Key)
 	}},
-	{"arguments", func(b *meta.Binding) value { return shape.Table(b.Arguments) }},
+	{"arguments", func(b *meta.Binding) value { return jsonshape.Table(b.Arguments) }},
 	{"properties_key", func(b *meta.Binding) value { return str(propertiesKey(b)) }},
 }
 

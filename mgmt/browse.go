@@ -11,9 +11,9 @@ import (
 	"unicode/utf8"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 const (
@@ -222,7 +222,7 @@ func browsedObject(msg *broker.Browsed, encoding string) object {
 	}
 	payload, as := payloadText(msg.Body, encoding)
 	return append(o, m("exchange", str(msg.Exchange)), m("routing_key", str(msg.RoutingKey)),
-		m("properties", shape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
+		m("properties", jsonshape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 
 // payloadText returns a message body as a string if it is valid UTF-8 and base64 was not requested,

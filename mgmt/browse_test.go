@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // browsed is a response of the browse endpoint.

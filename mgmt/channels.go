@@ -6,20 +6,20 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/timeseries"
 )
 
 // channel is one row of the channel list (management-api §8.4).
 type channel struct {
 	broker.ChannelView
-	read      history.Reader
+	read      timeseries.Reader
 	consumers []broker.ConsumerView // set only when a single channel is requested
 }
 
-var channelShape = shape.Of[*channel]{
+var channelShape = jsonshape.Of[*channel]{
 	{"name", func(x *channel) value { return str(x.Name) }},
 	{"number", func(x *channel) value { return integer(x.Number) }},
 	{"node", func(x *channel) value { return str(x.Node) }},
@@ -27,7 +27,7 @@ var channelShape = shape.Of[*channel]{
 	{"user", func(x *channel) value { return str(x.User) }},
 	{"user_who_performed_action", func(x *channel) value { return str(x.User) }},
 	{"connection_details", func(x *channel) value { return connectionDetails(&x.Conn) }},
-	{"user_provided_name", func(x *channel) value { return shape.StringOrMissing(x.ProvidedName) }}, // an amqpd extension
+	{"user_provided_name", func(x *channel) value { return jsonshape.StringOrMissing(x.ProvidedName) }}, // an amqpd extension
 	{"state", func(x *channel) value { return str(x.State) }},
 	{"idle_since", func(x *channel) value { return idleSince(x.IdleSince) }},
 	{"confirm", func(x *channel) value { return boolean(x.Confirm) }},
@@ -41,18 +41,18 @@ var channelShape = shape.Of[*channel]{
 	{"global_prefetch_count", func(x *channel) value { return integer(x.GlobalPrefetch) }},
 	{"pending_raft_commands", func(*channel) value { return integer(0) }},
 	{"message_stats", func(x *channel) value {
-		return x.read.MessageStats(&x.Stats, history.GroupConfirm, history.GroupDeliver)
+		return x.read.MessageStats(&x.Stats, timeseries.GroupConfirm, timeseries.GroupDeliver)
 	}},
 	{"reductions", func(*channel) value { return integer(0) }},
 	{"reductions_details", func(x *channel) value {
-		m := x.read.Measure(history.Zero, 0, x.read.Data)
+		m := x.read.Measure(timeseries.Zero, 0, x.read.Data)
 		return m.Details()
 	}},
 	{"garbage_collection", func(*channel) value { return noGCStats }},
 }
 
 // singleChannelShape adds the fields that appear only when a single channel is requested.
-var singleChannelShape = append(channelShape[:len(channelShape):len(channelShape)], shape.Of[*channel]{
+var singleChannelShape = append(channelShape[:len(channelShape):len(channelShape)], jsonshape.Of[*channel]{
 	{"consumer_details", func(x *channel) value { return consumerDetails(x.consumers) }},
 	{"deliveries", func(*channel) value { return list() }},
 	{"publishes", func(*channel) value { return list() }},
@@ -76,7 +76,7 @@ func connectionDetails(id *broker.ConnectionID) value {
 var errNoStats = badRequest("Stats in management UI are disabled on this node")
 
 // channel builds a row from a view.
-func (c *call) channel(v *broker.ChannelView, w history.Windows) *channel {
+func (c *call) channel(v *broker.ChannelView, w timeseries.Windows) *channel {
 	return &channel{ChannelView: *v, read: c.s.sampler.Channel(v.Name, v.Node, w)}
 }
 

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/internal/closure"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api"
+	"amqpd/mgmt/jsonshape"
 )
 
 // getClosed handles GET /api/closed.
 func getClosed(c *call) error {
-	s := closure.Parse(c.view().ClosedRecord())
-	since := shape.RawJSON([]byte("null"))
+	s := api.ParseClosure(c.view().ClosedRecord())
+	since := jsonshape.RawJSON([]byte("null"))
 	if s.Closed {
 		since = str(s.Since.UTC().Format(time.RFC3339))
 	}
@@ -30,8 +30,8 @@ func putClosed(c *call) error {
 	if err != nil {
 		return err
 	}
-	if len(reason) > closure.MaxReason {
-		return badRequest("the reason is longer than %d bytes", closure.MaxReason)
+	if len(reason) > api.MaxClosureReason {
+		return badRequest("the reason is longer than %d bytes", api.MaxClosureReason)
 	}
 	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	err = c.s.broker.CloseToClients(c.r.Context(), c.actor(), reason)

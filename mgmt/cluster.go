@@ -11,11 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
-	"amqpd/internal/apitext"
-	"amqpd/mgmt/internal/findings"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/findings"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
 )
 
@@ -45,7 +45,7 @@ func putClusterName(c *call) error {
 }
 
 // standingShape is a node's role and health in the cluster. Its resource usage is in GET /api/nodes.
-var standingShape = shape.Of[*nodes.Standing]{
+var standingShape = jsonshape.Of[*nodes.Standing]{
 	{"name", func(n *nodes.Standing) value { return str(n.Name) }},
 	{"running", func(n *nodes.Standing) value { return boolean(n.Present) }},
 	{"silent", func(n *nodes.Standing) value { return onlyTrue(n.State == cluster.NodeSilent) }},
@@ -58,13 +58,13 @@ var standingShape = shape.Of[*nodes.Standing]{
 	{"voter", func(n *nodes.Standing) value { return boolean(n.Voter) }},
 	{"needed", func(n *nodes.Standing) value { return boolean(n.Needed) }},
 	{"witness", func(n *nodes.Standing) value { return boolean(n.Witness) }},
-	{"zone", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Zone) }},
+	{"zone", func(n *nodes.Standing) value { return jsonshape.StringOrMissing(n.Zone) }},
 	{"draining", func(n *nodes.Standing) value { return boolean(n.Draining) }},
 	{"leaving", func(n *nodes.Standing) value { return boolean(n.Leaving) }},
 	{"heard", func(n *nodes.Standing) value { return boolean(n.Self || (n.Heard && n.State != cluster.NodeSilent)) }},
 	{"round_trip", func(n *nodes.Standing) value { return integer(n.RoundTrip.Microseconds()) }},
-	{"address", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Address) }},
-	{"version", func(n *nodes.Standing) value { return shape.StringOrMissing(n.Version) }},
+	{"address", func(n *nodes.Standing) value { return jsonshape.StringOrMissing(n.Address) }},
+	{"version", func(n *nodes.Standing) value { return jsonshape.StringOrMissing(n.Version) }},
 	{"features", func(n *nodes.Standing) value { return strs(n.Features) }},
 	{"queues_led", func(n *nodes.Standing) value { return integer(n.Leads) }},
 	{"copies_in_sync", func(n *nodes.Standing) value { return integer(n.InSync) }},
@@ -138,7 +138,7 @@ func (s *Server) Depart(ctx context.Context) error {
 			return err
 		case status < 300, status == http.StatusNotFound: // already removed
 			return nil
-		case !strings.HasSuffix(reason, apitext.NodeRunning):
+		case !strings.HasSuffix(reason, api.NodeRunning):
 			reason, _, _ = strings.Cut(reason, ";") // drop the hint about query parameters
 			return errors.New(reason)
 		}

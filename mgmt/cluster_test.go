@@ -11,7 +11,7 @@ import (
 
 	wire "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // A person decides on what a page showed some time ago. So a write can name what was seen, and the node refuses the write with
@@ -53,11 +53,11 @@ func (c *call) versionOf(object any) string {
 }
 
 // withVersion adds the field version to a shape, if the query asks for it.
-func withVersion[T any](c *call, s shape.Of[T]) shape.Of[T] {
+func withVersion[T any](c *call, s jsonshape.Of[T]) jsonshape.Of[T] {
 	if c.query("version") != "true" {
 		return s
 	}
-	return slices.Concat(s, shape.Of[T]{{"version", func(row T) value { return shape.StringOrMissing(c.versionOf(row)) }}})
+	return slices.Concat(s, jsonshape.Of[T]{{"version", func(row T) value { return jsonshape.StringOrMissing(c.versionOf(row)) }}})
 }
 
 // versions maps the paths whose writes take a version to a function that returns the object's present one.

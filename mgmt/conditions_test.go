@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 )
 

@@ -8,18 +8,18 @@ import (
 	"strconv"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/internal/steady"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/timeseries"
 )
 
 // connection is one row of the connection list (management-api §8.3).
 type connection struct {
 	broker.ConnectionView
 	c      *call
-	read   history.Reader
+	read   timeseries.Reader
 	single bool // for a single connection RabbitMQ shows "" instead of null
 }
 
@@ -34,7 +34,7 @@ func (x *connection) tls(get func(*broker.TLSView) string) value {
 	return null
 }
 
-var connectionShape = slices.Concat(shape.Of[*connection]{
+var connectionShape = slices.Concat(jsonshape.Of[*connection]{
 	{"name", func(x *connection) value { return str(x.Name) }},
 	{"vhost", func(x *connection) value { return str(x.Vhost) }},
 	{"user", func(x *connection) value { return str(x.User) }},
@@ -73,9 +73,9 @@ var connectionShape = slices.Concat(shape.Of[*connection]{
 	{"peer_cert_subject", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerSubject }) }},
 	{"peer_cert_issuer", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerIssuer }) }},
 	{"peer_cert_validity", func(x *connection) value { return x.tls(func(t *broker.TLSView) string { return t.PeerValidity }) }},
-	{"client_properties", func(x *connection) value { return shape.Table(x.ClientProperties) }},
-	{"user_provided_name", func(x *connection) value { return shape.StringOrMissing(x.ProvidedName) }},
-	{"container_id", func(x *connection) value { return shape.StringOrMissing(x.ContainerID) }},
+	{"client_properties", func(x *connection) value { return jsonshape.Table(x.ClientProperties) }},
+	{"user_provided_name", func(x *connection) value { return jsonshape.StringOrMissing(x.ProvidedName) }},
+	{"container_id", func(x *connection) value { return jsonshape.StringOrMissing(x.ContainerID) }},
 	{"recv_cnt", func(x *connection) value { return integer(x.ReceivedPackets) }},
 	{"send_cnt", func(x *connection) value { return integer(x.SentPackets) }},
 	{"send_pend", func(x *connection) value { return integer(x.SendPending) }},
@@ -88,16 +88,16 @@ var connectionShape = slices.Concat(shape.Of[*connection]{
 	}},
 	{"reductions", func(*connection) value { return integer(0) }},
 	{"reductions_details", func(x *connection) value {
-		m := x.read.Measure(history.Zero, 0, x.read.Data)
+		m := x.read.Measure(timeseries.Zero, 0, x.read.Data)
 		return m.Details()
 	}},
 	{"garbage_collection", func(*connection) value { return noGCStats }},
 },
-	history.Fields(history.Received, func(x *connection) history.Measurement {
-		return x.read.Measure(history.Received, int64(x.Received), x.read.Data)
+	timeseries.Fields(timeseries.Received, func(x *connection) timeseries.Measurement {
+		return x.read.Measure(timeseries.Received, int64(x.Received), x.read.Data)
 	}),
-	history.Fields(history.Sent, func(x *connection) history.Measurement {
-		return x.read.Measure(history.Sent, int64(x.Sent), x.read.Data)
+	timeseries.Fields(timeseries.Sent, func(x *connection) timeseries.Measurement {
+		return x.read.Measure(timeseries.Sent, int64(x.Sent), x.read.Data)
 	}),
 )
 
@@ -107,7 +107,7 @@ var noGCStats = of(obj(m("fullsweep_after", integer(0)), m("max_heap_size", inte
 	m("min_heap_size", integer(0)), m("minor_gcs", integer(0))))
 
 // connectionNoStats is the shape used with disable_stats.
-var connectionNoStats = shape.Of[*connection]{
+var connectionNoStats = jsonshape.Of[*connection]{
 	{"name", func(x *connection) value { return str(x.Name) }},
 	{"vhost", func(x *connection) value { return str(x.Vhost) }},
 	{"user", func(x *connection) value { return str(x.User) }},
@@ -118,7 +118,7 @@ var connectionNoStats = shape.Of[*connection]{
 func (c *call) sees(user string) bool { return user == c.user.Name || c.isMonitor() }
 
 // connection builds a row from a view.
-func (c *call) connection(v *broker.ConnectionView, w history.Windows) *connection {
+func (c *call) connection(v *broker.ConnectionView, w timeseries.Windows) *connection {
 	return &connection{ConnectionView: *v, c: c, read: c.s.sampler.Connection(v.Name, v.Node, w)}
 }
 
@@ -189,7 +189,7 @@ func getConnection(c *call) error {
 }
 
 // allColumns responds with one object and ignores columns= (management-api §4).
-func (c *call) allColumns(m shape.Composite) error {
+func (c *call) allColumns(m jsonshape.Composite) error {
 	return c.respond(http.StatusOK, func(e *encoder) { m.Write(e, nil) })
 }
 

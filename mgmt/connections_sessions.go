@@ -4,13 +4,13 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/protocol"
+	"amqpd/internal/broker"
+	"amqpd/internal/protocol"
+	"amqpd/mgmt/jsonshape"
 )
 
 // sessionShape is a session of AMQP 1.0, with the fields of RabbitMQ 4.2.
-var sessionShape = shape.Of[protocol.SessionView]{
+var sessionShape = jsonshape.Of[protocol.SessionView]{
 	{"channel_number", func(s protocol.SessionView) value { return integer(s.Channel) }},
 	{"handle_max", func(s protocol.SessionView) value { return integer(s.HandleMax) }},
 	{"next_incoming_id", func(s protocol.SessionView) value { return integer(s.NextIncomingID) }},
@@ -38,7 +38,7 @@ func sessionLinks(links []protocol.LinkView, own func(*protocol.LinkView) object
 }
 
 func incomingLink(l *protocol.LinkView) object {
-	return obj(m("target_address", shape.StringOrNull(l.Address)), m("snd_settle_mode", str(l.SettleMode)),
+	return obj(m("target_address", jsonshape.StringOrNull(l.Address)), m("snd_settle_mode", str(l.SettleMode)),
 		m("unconfirmed_messages", integer(l.Unconfirmed)))
 }
 
@@ -47,7 +47,7 @@ func outgoingLink(l *protocol.LinkView) object {
 	for i, f := range l.Filters {
 		filters[i] = linkFilter(f)
 	}
-	return obj(m("source_address", shape.StringOrNull(l.Address)), m("queue_name", str(l.Queue)),
+	return obj(m("source_address", jsonshape.StringOrNull(l.Address)), m("queue_name", str(l.Queue)),
 		m("send_settled", boolean(l.SettleMode == "settled")), m("filter", list(filters...)))
 }
 
@@ -60,7 +60,7 @@ func linkFilter(f protocol.FilterView) value {
 		}
 		f.Value = amqp.ArrayOf(pairs...)
 	}
-	return shape.Table(amqp.Table{{Key: "name", Value: amqp.LongStr(f.Name)}, {Key: "descriptor", Value: f.Descriptor}, {Key: "value", Value: f.Value}})
+	return jsonshape.Table(amqp.Table{{Key: "name", Value: amqp.LongStr(f.Name)}, {Key: "descriptor", Value: f.Descriptor}, {Key: "value", Value: f.Value}})
 }
 
 // getConnectionSessions handles GET /api/connections/{connection}/sessions. Only the connection's node has them.

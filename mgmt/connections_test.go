@@ -14,7 +14,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/amqp"
-	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/timeseries"
 )
 
 // busy is a node with two clients, guest and u. Each has published, got and is consuming messages.
@@ -128,7 +128,7 @@ func TestRuntime(t *testing.T) {
 	}
 	channel := guests + "%20(1)"
 	window := "msg_rates_age=60&msg_rates_incr=5&lengths_age=60&lengths_incr=5&data_rates_age=60&data_rates_incr=5&node_stats_age=60&node_stats_incr=5"
-	n.sampler.Sample(n.clock() / 1000 / history.Interval * history.Interval)
+	n.sampler.Sample(n.clock() / 1000 / timeseries.Interval * timeseries.Interval)
 	for path, want := range map[string]map[string]any{
 		"/overview?" + window:                                            {"object_totals.connections": 2.0, "object_totals.channels": 2.0, "object_totals.consumers": 2.0, "object_totals.queues": 2.0, "queue_totals.messages": 4.0, "message_stats.publish": 10.0, "message_stats.confirm": 10.0, "message_stats.ack": 4.0, "message_stats.get_no_ack": 2.0, "message_stats.deliver": 8.0, "message_stats.publish_details.samples.0.sample": 10.0, "queue_totals.messages_details.avg": "*", "churn_rates.connection_created": 2.0, "churn_rates.queue_declared": 2.0, "node": "amqpd@test"},
 		"/overview?disable_stats=true":                                   {"object_totals.queues": 2.0, "message_stats": nil},

@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/internal/steady"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
 )
 
 // consumerShape is one row of the consumer list (management-api §8.5).
-var consumerShape = shape.Of[*broker.ConsumerView]{
-	{"arguments", func(x *broker.ConsumerView) value { return shape.Table(x.Arguments) }},
+var consumerShape = jsonshape.Of[*broker.ConsumerView]{
+	{"arguments", func(x *broker.ConsumerView) value { return jsonshape.Table(x.Arguments) }},
 	{"ack_required", func(x *broker.ConsumerView) value { return boolean(x.AckRequired) }},
 	{"active", func(x *broker.ConsumerView) value { return boolean(x.Active) }},
 	{"activity_status", func(x *broker.ConsumerView) value { return str(x.Status) }},
@@ -32,7 +32,7 @@ var consumerShape = shape.Of[*broker.ConsumerView]{
 		return of(obj(m("name", str(x.Queue)), m("vhost", str(x.Vhost))))
 	}},
 	// amqpd extensions
-	{"consume_rate", func(x *broker.ConsumerView) value { return shape.Float(x.Rate) }},
+	{"consume_rate", func(x *broker.ConsumerView) value { return jsonshape.Float(x.Rate) }},
 	{"messages_unacknowledged", func(x *broker.ConsumerView) value { return integer(x.Unacked) }},
 	{"messages_unscanned", func(x *broker.ConsumerView) value { return integer(x.Unscanned) }},
 	{"oldest_unacked_age_seconds", func(x *broker.ConsumerView) value { return ageOf(x.HeldSince) }},
@@ -77,7 +77,7 @@ func getConsumers(c *call) error {
 	for v := range c.s.nodes.EachConnection {
 		names[v.Name] = v.ClientName()
 	}
-	return items(c, slices.Concat(consumerShape, shape.Of[*broker.ConsumerView]{
-		{"user_provided_name", func(x *broker.ConsumerView) value { return shape.StringOrMissing(names[x.Conn.Name]) }},
+	return items(c, slices.Concat(consumerShape, jsonshape.Of[*broker.ConsumerView]{
+		{"user_provided_name", func(x *broker.ConsumerView) value { return jsonshape.StringOrMissing(names[x.Conn.Name]) }},
 	}), rows)
 }

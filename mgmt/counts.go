@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/internal/messagecount"
+	"amqpd/internal/api/messagecount"
 )
 
 // countsPace is the time between two reports of a count's progress.

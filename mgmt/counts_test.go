@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/messagecount"
+	"amqpd/internal/api/messagecount"
 )
 
 // deadLetters fills the queue "dead". The messages 0, 3 and 6 were rejected in "a" and then passed a delay queue. The messages

@@ -10,10 +10,10 @@ import (
 	"net/http"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
-	"amqpd/textfile"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/textfile"
+	"amqpd/internal/policy"
 )
 
 // exportDefinitions handles GET /api/definitions and /api/definitions/{vhost}. The export is streamed

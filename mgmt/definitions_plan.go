@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/importplan"
-	"amqpd/mgmt/internal/history"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/importplan"
+	"amqpd/mgmt/timeseries"
 )
 
 // planImport handles POST /api/import-plan and /api/import-plan/{vhost}. It says what the same request to
@@ -48,7 +48,7 @@ func (c *call) importTarget(view *meta.View) (t *importplan.Target, err error) {
 			t.Nodes = append(t.Nodes, n.Name)
 		}
 	}
-	shared := c.queueContext(history.Windows{}, 0)
+	shared := c.queueContext(timeseries.Windows{}, 0)
 	for vhost := range view.Vhosts() {
 		for def := range view.Queues(vhost.Name) {
 			q := importplan.Queue{

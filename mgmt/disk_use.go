@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // getDiskUse handles GET /api/disk-use and /api/disk-use/{vhost}. Only monitoring users see nodes and other users.

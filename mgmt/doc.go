@@ -10,7 +10,7 @@
 //	          routes.go lists them all.
 //	call      the state of one request: the caller, path variables, query, body, and a
 //	          snapshot of the definitions.
-//	shape     a resource's JSON keys and how to compute each; see package shape.
+//	shape     a resource's JSON keys and how to compute each; see package jsonshape.
 //	apiError  an error response: status, error and reason.
 //	input     a query parameter or body field, as the OpenAPI document describes it.
 //	stream    one client of GET /api/events.
@@ -41,7 +41,7 @@
 //	                                  │  handler and computes a patch
 //	                                  └─ sends the patches that the client lacks
 //
-// Rates and charts come from package history, and the data of other nodes from package
+// Rates and charts come from package timeseries, and the data of other nodes from package
 // nodes.
 //
 // # How to add a resource

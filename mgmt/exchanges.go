@@ -2,25 +2,25 @@ package mgmt
 
 import (
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/timeseries"
 )
 
 // exchangeRow is one row of the exchange list (management-api §8.6).
 type exchangeRow struct {
 	*meta.Exchange
 	c       *call
-	windows history.Windows
+	windows timeseries.Windows
 }
 
 func (x *exchangeRow) messageStats() value {
 	counts := x.c.s.nodes.ExchangeStats(x.Vhost, x.Name)
 	read := x.c.s.sampler.Exchange(x.Vhost, x.Name, x.windows)
-	return read.MessageStats(&counts, history.GroupExchange, history.GroupUnroutable)
+	return read.MessageStats(&counts, timeseries.GroupExchange, timeseries.GroupUnroutable)
 }
 
-var exchangeNoStats = shape.Of[*exchangeRow]{
+var exchangeNoStats = jsonshape.Of[*exchangeRow]{
 	{"name", func(x *exchangeRow) value { return str(x.Name) }},
 	{"vhost", func(x *exchangeRow) value { return str(x.Vhost) }},
 	{"type", func(x *exchangeRow) value { return str(x.Type) }},
@@ -28,7 +28,9 @@ var exchangeNoStats = shape.Of[*exchangeRow]{
 	{"auto_delete", func(x *exchangeRow) value { return boolean(x.AutoDelete) }},
 	{"internal", func(x *exchangeRow) value { return boolean(x.Internal) }},
 	{"arguments", func(x *exchangeRow) value { return shownArguments(x.Arguments, x.c.s.broker.Generation()) }},
-	{"policy", func(x *exchangeRow) value { return shape.StringOrMissing(x.c.s.broker.ExchangePolicy(x.Vhost, x.Name)) }},
+	{"policy", func(x *exchangeRow) value {
+		return jsonshape.StringOrMissing(x.c.s.broker.ExchangePolicy(x.Vhost, x.Name))
+	}},
 	{"user_who_performed_action", func(*exchangeRow) value { return str("rmq-internal") }},
 	{"without_effect", func(x *exchangeRow) value {
 		if x.c.s.broker.KnownExchangeType(x.Type) {
@@ -39,11 +41,11 @@ var exchangeNoStats = shape.Of[*exchangeRow]{
 }
 
 var exchangeShape = append(exchangeNoStats[:len(exchangeNoStats):len(exchangeNoStats)],
-	shape.Field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
+	jsonshape.Field[*exchangeRow]{"message_stats", (*exchangeRow).messageStats})
 
 // singleExchangeShape adds two fields that RabbitMQ fills only with rates_mode detailed, and those that
 // are too expensive for a list.
-var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], shape.Of[*exchangeRow]{
+var singleExchangeShape = append(exchangeShape[:len(exchangeShape):len(exchangeShape)], jsonshape.Of[*exchangeRow]{
 	{"incoming", func(*exchangeRow) value { return list() }},
 	{"outgoing", func(*exchangeRow) value { return list() }},
 	{"unroutable", (*exchangeRow).unroutable},

@@ -3,8 +3,8 @@ package mgmt
 import (
 	"strings"
 
-	"amqpd/audit"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api/audit"
+	"amqpd/mgmt/jsonshape"
 )
 
 // failoversLength is the number of events that GET /api/cluster/timeline returns.
@@ -17,7 +17,7 @@ func getFailovers(c *call) error {
 	if c.s.trail != nil {
 		for _, r := range c.s.trail.Search(audit.Query{Action: "failover", Limit: failoversLength}).Records {
 			events = append(events, of(obj(m("timestamp", integer(r.Time.UnixMilli())), m("event", str(strings.TrimPrefix(r.Action, "failover."))),
-				m("node", str(r.Object)), m("detail", shape.StringOrNull(r.Detail)))))
+				m("node", str(r.Object)), m("detail", jsonshape.StringOrNull(r.Detail)))))
 		}
 	}
 	return c.item(obj(m("node", str(c.s.broker.NodeName())), m("events", list(events...))))

@@ -3,13 +3,13 @@ package mgmt
 import (
 	"net/http"
 
-	"amqpd/broker"
-	"amqpd/internal/steady"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/mgmt/jsonshape"
 )
 
 // discardFields say what a queue has discarded. They are amqpd extensions.
-var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
+var discardFields = omitIfQueueUnknown(jsonshape.Of[*queueRow]{
 	{"discarded", func(q *queueRow) value { return byReason(q.now().Discarded().All) }},
 	{"discarded_dead_lettered", func(q *queueRow) value { return byReason(q.now().Discarded().DeadLettered) }},
 	{"recent_loss_percent", func(q *queueRow) value {
@@ -18,7 +18,7 @@ var discardFields = omitIfQueueUnknown(shape.Of[*queueRow]{
 	}},
 	{"recent_loss_reason", func(q *queueRow) value {
 		_, reason := q.loss()
-		return shape.StringOrMissing(reason)
+		return jsonshape.StringOrMissing(reason)
 	}},
 	{"dead_letter_exchange_missing", func(q *queueRow) value { return boolean(q.lacksDeadLetterExchange()) }},
 })
@@ -99,8 +99,8 @@ func (c *call) unroutable(vhosts []string, exchanges ...string) value {
 		}
 		rows = append(rows, of(obj(m("vhost", str(u.Vhost)), m("exchange", str(u.Exchange)), m("routing_key", str(string(u.Key))),
 			m("count", integer(u.Count)), m("last_at", integer(u.Last)), m("returned", boolean(u.Returned)),
-			m("user", str(from.User)), m("protocol", str(from.Protocol)), m("dead_lettered_by", shape.StringOrMissing(from.DeadLetteredBy)),
-			m("connection", shape.StringOrMissing(from.Connection)), m("connection_name", shape.StringOrMissing(from.ProvidedName)))))
+			m("user", str(from.User)), m("protocol", str(from.Protocol)), m("dead_lettered_by", jsonshape.StringOrMissing(from.DeadLetteredBy)),
+			m("connection", jsonshape.StringOrMissing(from.Connection)), m("connection_name", jsonshape.StringOrMissing(from.ProvidedName)))))
 	}
 	return list(rows...)
 }

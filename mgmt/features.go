@@ -3,8 +3,8 @@ package mgmt
 import (
 	"slices"
 
-	"amqpd/internal/generation"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/rabbitmq/generation"
+	"amqpd/mgmt/jsonshape"
 )
 
 // featureFlag is a feature flag of RabbitMQ. Flags cannot be disabled.
@@ -52,7 +52,7 @@ func (c *call) featureFlags() []featureFlag {
 	return slices.DeleteFunc(slices.Clone(featureFlags), func(f featureFlag) bool { return f.generation > c.s.broker.Generation() })
 }
 
-var featureFlagShape = shape.Of[featureFlag]{
+var featureFlagShape = jsonshape.Of[featureFlag]{
 	{"name", func(f featureFlag) value { return str(f.name) }},
 	{"desc", func(f featureFlag) value { return str(f.doc) }},
 	{"doc_url", func(featureFlag) value { return str("") }},
@@ -76,7 +76,7 @@ func enableFeatureFlag(c *call) error {
 // mirrored queues, are not deprecated here.
 var removedFeatures = []featureFlag{{name: "ram_node_type", doc: "Every node keeps its data on disk", by: "rabbit"}}
 
-var removedFeatureShape = append(featureFlagShape.Without("state").Without("stability"), shape.Of[featureFlag]{
+var removedFeatureShape = append(featureFlagShape.Without("state").Without("stability"), jsonshape.Of[featureFlag]{
 	{"deprecation_phase", func(featureFlag) value { return str("removed") }},
 	{"state", func(featureFlag) value { return str("denied") }},
 }...)
@@ -92,5 +92,5 @@ func listUsedDeprecatedFeatures(c *call) error { return items(c, removedFeatureS
 // extensions handles GET /api/extensions, which lists the scripts of RabbitMQ's console. RabbitMQ
 // always includes dispatcher.js.
 func extensions(c *call) error {
-	return c.allColumns(shape.Array{of(obj(m("javascript", str("dispatcher.js"))))})
+	return c.allColumns(jsonshape.Array{of(obj(m("javascript", str("dispatcher.js"))))})
 }

@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/federation"
-	"amqpd/internal/link"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/amqpclient"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/links/federation"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
 )
 
 // federationLink is the status of a link, with the channel on which it publishes.
@@ -20,8 +20,8 @@ type federationLink struct {
 }
 
 // federationLinkShape is the status of a federation link (management-api §17).
-var federationLinkShape = func() shape.Of[federationLink] {
-	fields := shape.Of[federationLink]{
+var federationLinkShape = func() jsonshape.Of[federationLink] {
+	fields := jsonshape.Of[federationLink]{
 		{"node", func(s federationLink) value { return str(s.Node) }},
 		{"vhost", func(s federationLink) value { return str(s.Vhost) }},
 		{"status", func(s federationLink) value { return str(s.State) }},
@@ -30,7 +30,7 @@ var federationLinkShape = func() shape.Of[federationLink] {
 			if s.State == federation.StateRunning {
 				return missing
 			}
-			return shape.StringOrMissing(s.Error)
+			return jsonshape.StringOrMissing(s.Error)
 		}},
 		{"local_channel", func(s federationLink) value {
 			if s.channel == nil {
@@ -40,7 +40,7 @@ var federationLinkShape = func() shape.Of[federationLink] {
 		}},
 	}
 	for _, key := range []string{"id", "type", "upstream", "uri", "exchange", "upstream_exchange", "queue", "upstream_queue", "consumer_tag", "local_connection"} {
-		fields = append(fields, shape.Of[federationLink]{{key, func(s federationLink) value { return shape.StringOrMissing(s.Details[key]) }}}...)
+		fields = append(fields, jsonshape.Of[federationLink]{{key, func(s federationLink) value { return jsonshape.StringOrMissing(s.Details[key]) }}}...)
 	}
 	return fields
 }()
@@ -115,7 +115,7 @@ func upstreamParameter(c *call, value map[string]any) ([]meta.Command, error) {
 func upstreamSetParameter(c *call, value any) ([]meta.Command, error) {
 	members, isList := value.([]any)
 	if !isList {
-		return nil, invalid(c.path("name") + " not a list " + link.Term(value))
+		return nil, invalid(c.path("name") + " not a list " + amqpclient.Term(value))
 	}
 	return c.storeUnless(federation.SetFaults(c.path("name"), members), value)
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
 )
 
 // filterField is one condition on a queue's messages. It has the same name and syntax as a query
@@ -113,7 +113,7 @@ func setPattern(f *broker.MessageFilter, text string) error {
 	return nil
 }
 
-func showPattern(f *broker.MessageFilter) value { return shape.StringOrMissing(f.RoutingPattern) }
+func showPattern(f *broker.MessageFilter) value { return jsonshape.StringOrMissing(f.RoutingPattern) }
 
 func setMessageID(f *broker.MessageFilter, text string) error {
 	if text == "" || len(text) > maxPatternBytes {
@@ -123,7 +123,7 @@ func setMessageID(f *broker.MessageFilter, text string) error {
 	return nil
 }
 
-func showMessageID(f *broker.MessageFilter) value { return shape.StringOrMissing(f.MessageID) }
+func showMessageID(f *broker.MessageFilter) value { return jsonshape.StringOrMissing(f.MessageID) }
 
 func setBody(f *broker.MessageFilter, text string) error {
 	if text == "" {
@@ -133,7 +133,7 @@ func setBody(f *broker.MessageFilter, text string) error {
 	return nil
 }
 
-func showBody(f *broker.MessageFilter) value { return shape.StringOrMissing(f.Body) }
+func showBody(f *broker.MessageFilter) value { return jsonshape.StringOrMissing(f.Body) }
 
 func setRedelivered(f *broker.MessageFilter, text string) error {
 	if text != "true" && text != "false" {
@@ -161,7 +161,7 @@ func textField(key, doc string, of func(f *broker.MessageFilter) *string) filter
 		return nil
 	})
 	return filterField{input{name: key, kind: "string", doc: doc}, set, func(f *broker.MessageFilter) value {
-		return shape.StringOrMissing(*of(f))
+		return jsonshape.StringOrMissing(*of(f))
 	}}
 }
 
@@ -224,7 +224,7 @@ func filterObject(f *broker.MessageFilter) object {
 	for _, field := range filterFields {
 		o = append(o, m(field.name, field.show(f)))
 	}
-	return append(o, m("state", shape.StringOrMissing(transferStates[f.State])))
+	return append(o, m("state", jsonshape.StringOrMissing(transferStates[f.State])))
 }
 
 // needsQuotes reports whether a condition must write a header's name as a JSON string, to show where the name ends.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"sync"
 
-	"amqpd/mgmt/internal/findings"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/findings"
+	"amqpd/mgmt/jsonshape"
 )
 
 // defaultPerKind is how many findings of one kind a response lists.
@@ -71,7 +71,7 @@ type findingList struct {
 // jsonOf returns a value that package json can always encode.
 func jsonOf(v any) value {
 	text, _ := json.Marshal(v)
-	return of(shape.JSONText(text))
+	return of(jsonshape.JSONText(text))
 }
 
 // viewer describes the caller to the findings. It asks about each virtual host once, because a login backend may decide.

@@ -4,11 +4,11 @@ import (
 	"context"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/findings"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/protocol"
+	"amqpd/mgmt/findings"
 	"amqpd/mgmt/nodes"
-	"amqpd/protocol"
 )
 
 // attendance remembers which queues have had a consumer, because a queue's own counts start anew with each leader.

@@ -1,8 +1,8 @@
 package mgmt
 
 import (
-	"amqpd/internal/limit"
-	"amqpd/mgmt/internal/findings"
+	"amqpd/internal/api/limituse"
+	"amqpd/mgmt/findings"
 )
 
 // CountFindings calls f with the number of findings of each kind and severity that the last check had. It leaves out
@@ -26,7 +26,7 @@ func (s *Server) CountFindings(f func(kind, severity string, n int)) {
 }
 
 // CheckedLimits returns the cluster's limits and dates as of the last check. The list must not be changed.
-func (s *Server) CheckedLimits() []limit.Use { return s.findings.last.Load().limits }
+func (s *Server) CheckedLimits() []limituse.Use { return s.findings.last.Load().limits }
 
 // WebhookFailures returns how many of this node's requests to the webhook have failed.
 func (s *Server) WebhookFailures() uint64 { return s.announcer.failures.Load() }

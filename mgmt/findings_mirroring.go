@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/findings"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/findings"
 )
 
 // mirroring tells the findings which mirroring policy matches a queue, and whether that queue has had replicas. A node knows

@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/internal/limit"
-	"amqpd/internal/steady"
-	"amqpd/mgmt/internal/findings"
+	"amqpd/internal/api/limituse"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/mgmt/findings"
 )
 
 // The cost of a check grows with the number of queues, so a result is reused for a multiple of the time that it took.
@@ -35,7 +35,7 @@ type findingsMonitor struct {
 type checkResult struct {
 	findings.Report
 	byKey  map[findings.Key]*findings.Finding
-	limits []limit.Use
+	limits []limituse.Use
 	began  time.Time
 	cost   time.Duration // without the wait for other nodes
 }

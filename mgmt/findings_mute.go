@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"regexp"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/findings"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/findings"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/node/memcluster"
 )
 

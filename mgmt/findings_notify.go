@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/findings"
-	"amqpd/mgmt/internal/webhook"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/findings"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/webhook"
 )
 
 // Webhook says where findings are announced.

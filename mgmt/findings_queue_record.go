@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // queueRecord is a set of queues about which the findings must remember something through restarts and failovers.

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/steady"
-	"amqpd/mgmt/internal/findings"
-	"amqpd/mgmt/internal/history"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/mgmt/findings"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/timeseries"
 )
 
 // sourceTimeout is how long a check waits for the disk and for other nodes. It matters most when they hang.
@@ -82,7 +82,7 @@ func (fs *findingSources) snapshot(s *Server) *findings.Snapshot {
 	for _, l := range fs.links.value {
 		snapshot.Links = append(snapshot.Links, findings.Link{LinkStatus: l, Blocked: whyBlocked(l)})
 	}
-	windows := history.Windows{Now: snapshot.Date}
+	windows := timeseries.Windows{Now: snapshot.Date}
 	for v := range view.Vhosts() {
 		totals, _ := s.nodes.VhostActivity(v.Name)
 		read := s.sampler.Vhost(v.Name, windows)
@@ -128,14 +128,14 @@ func (q *queueRow) snapshot(c *findings.Circumstances, view *meta.View) findings
 		snapshot.Published = rateOf(&v.read, &v.Stats, broker.Publish)
 		snapshot.Delivered = rateOf(&v.read, &v.Stats, broker.DeliverGet)
 		snapshot.Acked = rateOf(&v.read, &v.Stats, broker.Ack)
-		snapshot.Growth = v.read.Measure(history.Ready, int64(v.Ready), nil).Rate
-		snapshot.KeepsGrowing = snapshot.Growth > 0 && v.read.SteadyRise(history.Ready, history.Interval) > 0
-		snapshot.GrowsInBatches = findings.GrowsInBatches(&v.QueueCounts, func(step int64) int64 { return v.read.SteadyRise(history.Ready, step) })
+		snapshot.Growth = v.read.Measure(timeseries.Ready, int64(v.Ready), nil).Rate
+		snapshot.KeepsGrowing = snapshot.Growth > 0 && v.read.SteadyRise(timeseries.Ready, timeseries.Interval) > 0
+		snapshot.GrowsInBatches = findings.GrowsInBatches(&v.QueueCounts, func(step int64) int64 { return v.read.SteadyRise(timeseries.Ready, step) })
 	}
 	return snapshot
 }
 
 // rateOf returns a counter's increase per second.
-func rateOf(r *history.Reader, counts *broker.Counters, c broker.Counter) float64 {
-	return r.Measure(history.Metric(c), int64(counts[c]), nil).Rate
+func rateOf(r *timeseries.Reader, counts *broker.Counters, c broker.Counter) float64 {
+	return r.Measure(timeseries.Metric(c), int64(counts[c]), nil).Rate
 }

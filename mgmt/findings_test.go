@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 
 	"amqpd/amqp"
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // unattended declares transient queues with some messages each.

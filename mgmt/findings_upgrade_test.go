@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/webhook"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/webhook"
 	"amqpd/test/node/memcluster"
 )
 

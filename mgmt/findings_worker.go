@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // workerStopTimeout is how long a stop waits for records that are being stored.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // Every resource that names a version names the same ones.

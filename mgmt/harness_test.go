@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/store"
 )
 

@@ -11,12 +11,12 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/generation"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/internal/rabbitmq/generation"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
 )
 
 // healthy sends the response of a passed check (management-api §16). Every check fails on a paused
@@ -346,7 +346,7 @@ func getTargetSize(c *call) error {
 
 // getGenerationHealth handles GET /api/health/checks/rabbitmq-generation.
 func getGenerationHealth(c *call) error {
-	own := m("generation", shape.RawJSON([]byte(generation.Of(c.s.broker.Generation()).Name)))
+	own := m("generation", jsonshape.RawJSON([]byte(generation.Of(c.s.broker.Generation()).Name)))
 	if others := c.s.broker.OtherGeneration(); others != nil {
 		return c.unhealthy("There are nodes with another rabbitmq-generation", own, m("nodes", strs(others)))
 	}

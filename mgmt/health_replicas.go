@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 // getReplicaHealth handles the paths below /api/health/checks/replica-contents. It passes only if every replica is

@@ -4,13 +4,13 @@ import (
 	"net/http"
 	"strconv"
 
-	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/timeseries"
 )
 
 // windows parses the range parameters. fault is the error name for an invalid range, which depends on
 // the endpoint.
-func (c *call) windows(fault string) (history.Windows, error) {
-	w := history.Windows{Now: c.s.clock(), Past: fault != listRangeFault}
+func (c *call) windows(fault string) (timeseries.Windows, error) {
+	w := timeseries.Windows{Now: c.s.clock(), Past: fault != listRangeFault}
 	until := w.Now
 	text := c.query(untilInput.name)
 	w.WithPeaks = text != ""
@@ -26,14 +26,14 @@ func (c *call) windows(fault string) (history.Windows, error) {
 	}
 	for _, p := range []struct {
 		name string
-		to   **history.Window
+		to   **timeseries.Window
 	}{{"lengths", &w.Lengths}, {"msg_rates", &w.Messages}, {"data_rates", &w.Data}, {"node_stats", &w.Node}} {
 		age, ageErr := strconv.ParseInt(c.query(p.name+"_age"), 10, 64)
 		step, stepErr := strconv.ParseInt(c.query(p.name+"_incr"), 10, 64)
 		if ageErr != nil || stepErr != nil {
 			continue
 		}
-		found, ok := history.NewWindow(age, step, min(until, w.Now))
+		found, ok := timeseries.NewWindow(age, step, min(until, w.Now))
 		if !ok {
 			return w, &apiError{http.StatusBadRequest, fault,
 				str("Invalid range parameters: age " + strconv.FormatInt(age, 10) + ", incr " + strconv.FormatInt(step, 10))}

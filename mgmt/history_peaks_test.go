@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/timeseries"
 )
 
 type chartSample struct {
@@ -46,8 +46,8 @@ func highest(samples []chartSample) (most float64) {
 
 // until samples every five seconds up to a Unix time.
 func (n *restarting) until(end int64) {
-	for n.now < end-history.Interval {
-		n.now += history.Interval
+	for n.now < end-timeseries.Interval {
+		n.now += timeseries.Interval
 		n.sampler.Sample(n.now)
 	}
 	n.step(0)
@@ -103,7 +103,7 @@ func TestPeaks_OfAPeriodAreTheSameAtEveryAge(t *testing.T) {
 	check("30 minutes", 60)
 	n.idle(5400)
 	check("2 hours", 60)
-	n.restart(7 * 86400 / history.Interval)
+	n.restart(7 * 86400 / timeseries.Interval)
 	n.idle(900)
 	check("7 days", 60)
 }

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/kv"
-	"amqpd/mgmt/internal/history"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/kv"
+	"amqpd/mgmt/timeseries"
 	"amqpd/store"
 )
 
@@ -24,7 +24,7 @@ type restarting struct {
 	dir, file string
 	now       int64 // Unix time
 	db, week  *kv.DB
-	saver     *history.Archive
+	saver     *timeseries.Archive
 	refuse    error // if set, writes fail with this error
 }
 
@@ -43,7 +43,7 @@ func (n *restarting) start() {
 	}
 	n.fixture = &fixture{New(Options{Broker: b}), n.test}
 	n.clock = func() int64 { return n.now * 1000 }
-	n.sampler = history.NewSampler(n.nodes, n.clock, n.log)
+	n.sampler = timeseries.NewSampler(n.nodes, n.clock, n.log)
 	n.db = kv.New(n.file, kv.Options{MayWrite: func() error { return n.refuse }})
 	n.week = kv.New(n.file+".week", kv.Options{MayWrite: func() error { return n.refuse }})
 	n.saver = n.sampler.Restore(n.db, n.week, b.ID())
@@ -62,7 +62,7 @@ func (n *restarting) crash() {
 // restart crashes the node and starts it again the given number of sample intervals later.
 func (n *restarting) restart(ticks int64) {
 	n.crash()
-	n.now += ticks * history.Interval
+	n.now += ticks * timeseries.Interval
 	n.start()
 }
 
@@ -75,7 +75,7 @@ func (n *restarting) step(messages int) {
 	for range messages {
 		n.want(200, "", "POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{"delivery_mode":2},"routing_key":"q","payload":"","payload_encoding":"string"}`)
 	}
-	n.now += history.Interval
+	n.now += timeseries.Interval
 	n.sampler.Sample(n.now)
 	n.saver.Save()
 }
@@ -83,7 +83,7 @@ func (n *restarting) step(messages int) {
 // chart checks a metric's latest samples, oldest first. A sample inside a gap is followed by "_".
 func (n *restarting) chart(path, key, want string) {
 	n.test.Helper()
-	age := (len(strings.Fields(want)) - 1) * history.Interval
+	age := (len(strings.Fields(want)) - 1) * timeseries.Interval
 	var at any
 	body := n.want(200, "", "GET", fmt.Sprintf("/api%s?lengths_age=%d&lengths_incr=5&msg_rates_age=%[2]d&msg_rates_incr=5", path, age), "").Body.Bytes()
 	if err := json.Unmarshal(body, &at); err != nil {
@@ -142,7 +142,7 @@ func TestArchive_ChartsSurviveACrash(t *testing.T) {
 	n.restart(1) // before its first sample
 	n.step(4)
 	n.published("0 3 5 5_ 5_ 5 6 6_ 6_ 10")
-	if node := n.sampler.Node(n.broker.NodeName(), history.Windows{}); !node.HasHistory(history.QueueCreated) {
+	if node := n.sampler.Node(n.broker.NodeName(), timeseries.Windows{}); !node.HasHistory(timeseries.QueueCreated) {
 		t.Error("the node lost its history when it was renamed")
 	}
 }

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/mgmt/internal/history"
+	"amqpd/mgmt/timeseries"
 )
 
 // idle lets time pass without traffic. It takes one sample every five minutes.
 func (n *restarting) idle(seconds int64) {
 	for end := n.now + seconds; n.now < end; {
-		n.now = min(end, n.now/300*300+300) - history.Interval
+		n.now = min(end, n.now/300*300+300) - timeseries.Interval
 		n.step(0)
 		n.sampler.Sweep(n.now)
 	}
@@ -67,7 +67,7 @@ func TestWeek_KeepsAPeakForEightDays(t *testing.T) {
 	n := newRestarting(t)
 	until := n.spike()
 	n.idle(3 * 3600)
-	n.restart(7 * 86400 / history.Interval)
+	n.restart(7 * 86400 / timeseries.Interval)
 	n.idle(900)
 	for path, key := range map[string]string{"/overview": "queue_totals.messages", "/vhosts/%2F": "messages", "/queues/%2F/q": "messages"} {
 		n.coarse(path, key, until, "0 1^10 1")
@@ -76,7 +76,7 @@ func TestWeek_KeepsAPeakForEightDays(t *testing.T) {
 	n.coarse("/queues/%2F/q", "message_stats.publish", until, "0 11^2 11")
 	n.coarse("/exchanges/%2F/amq.default", "message_stats.publish_in", until, "0 11^2 11")
 
-	n.restart(86400 / history.Interval)
+	n.restart(86400 / timeseries.Interval)
 	n.idle(600)
 	n.coarse("/queues/%2F/q", "messages", until, "_ _ _")
 }
@@ -84,7 +84,7 @@ func TestWeek_KeepsAPeakForEightDays(t *testing.T) {
 func TestWeek_KeepsTheMinutesBeforeACrash(t *testing.T) {
 	n := newRestarting(t)
 	until := n.spike()
-	n.restart(2 * 3600 / history.Interval)
+	n.restart(2 * 3600 / timeseries.Interval)
 	n.step(0)
 	n.coarse("/queues/%2F/q", "messages", until, "0 _^10 _")
 }

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // oddNames are awkward but legal names: every character except CR and LF, which a declaration strips;
@@ -126,7 +126,7 @@ func TestHostile_NamesPastTheLimit(t *testing.T) {
 }
 
 // quoted returns text as a JSON string, with invalid UTF-8 replaced.
-func quoted(text string) string { return string(shape.AppendString(nil, text)) }
+func quoted(text string) string { return string(jsonshape.AppendString(nil, text)) }
 
 // Concurrent imports that race with deletions leave definitions that can be exported and imported
 // again.

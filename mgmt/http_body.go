@@ -10,9 +10,9 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/broker"
+	"amqpd/internal/broker"
+	"amqpd/internal/policy"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
 )
 
 // body is the decoded JSON object of a request.

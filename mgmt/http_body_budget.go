@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/internal/archive"
-	"amqpd/policy"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/policy"
 )
 
 const (

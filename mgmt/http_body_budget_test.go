@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // One oversized body is always admitted; the others wait for it briefly.

@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/mgmt/nodes"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"amqpd/internal/admission"
+	"amqpd/internal/plumbing/admission"
 	"amqpd/test/node/memcluster"
 )
 

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 // apiError is an error response (management-api §9).

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // Every error of package meta maps to an API response.

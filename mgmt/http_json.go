@@ -1,25 +1,25 @@
 package mgmt
 
 import (
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/jsonshape"
 )
 
-// Short names for the parts of package shape that nearly every table of fields uses.
+// Short names for the parts of package jsonshape that nearly every table of fields uses.
 type (
-	value   = shape.Value
-	object  = shape.Object
-	member  = shape.Member
-	encoder = shape.Encoder
+	value   = jsonshape.Value
+	object  = jsonshape.Object
+	member  = jsonshape.Member
+	encoder = jsonshape.Encoder
 )
 
-var missing, null = shape.Missing, shape.Null
+var missing, null = jsonshape.Missing, jsonshape.Null
 
-func str(s string) value                 { return shape.String(s) }
-func strs(s []string) value              { return shape.Strings(s) }
-func integer[N shape.Integer](n N) value { return shape.Int(n) }
-func boolean(b bool) value               { return shape.Bool(b) }
-func list(items ...value) value          { return shape.List(items...) }
-func of(c shape.Composite) value         { return shape.Wrap(c) }
+func str(s string) value                     { return jsonshape.String(s) }
+func strs(s []string) value                  { return jsonshape.Strings(s) }
+func integer[N jsonshape.Integer](n N) value { return jsonshape.Int(n) }
+func boolean(b bool) value                   { return jsonshape.Bool(b) }
+func list(items ...value) value              { return jsonshape.List(items...) }
+func of(c jsonshape.Composite) value         { return jsonshape.Wrap(c) }
 
 // onlyTrue is a boolean that is omitted if it is false.
 func onlyTrue(b bool) value {

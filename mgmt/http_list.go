@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // Page sizes (management-api §4).
@@ -19,24 +19,26 @@ const (
 )
 
 // single responds with one row, filtered by columns=.
-func single[T any](c *call, s shape.Of[T], row T) error { return c.item(withVersion(c, s).Row(row)) }
+func single[T any](c *call, s jsonshape.Of[T], row T) error {
+	return c.item(withVersion(c, s).Row(row))
+}
 
 // items responds with all rows, in the given order or as sort= requests. Paging parameters are ignored
 // (management-api §4).
-func items[T any](c *call, s shape.Of[T], rows []T) error {
+func items[T any](c *call, s jsonshape.Of[T], rows []T) error {
 	if err := c.takeTurnFor(len(rows)); err != nil {
 		return err
 	}
 	if err := sortRows(c, s, rows); err != nil {
 		return err
 	}
-	cols := shape.ParseColumns(c.query("columns"))
+	cols := jsonshape.ParseColumns(c.query("columns"))
 	return c.respond(http.StatusOK, func(e *encoder) { writeRows(e, withVersion(c, s), rows, cols) })
 }
 
 // paged is like items, but supports filtering with name= and paging with page= (management-api §4).
 // The filter must match one of a row's names. The rows are reordered in place.
-func paged[T any](c *call, s shape.Of[T], rows []T, names ...func(T) string) error {
+func paged[T any](c *call, s jsonshape.Of[T], rows []T, names ...func(T) string) error {
 	return pagedPrefix(c, s, rows, 0, names...)
 }
 
@@ -53,12 +55,12 @@ func (c *call) clientsNeeded() int {
 }
 
 // pagedPrefix is paged for a list that lacks omitted rows. Those must lie beyond the page.
-func pagedPrefix[T any](c *call, s shape.Of[T], rows []T, omitted int, names ...func(T) string) error {
+func pagedPrefix[T any](c *call, s jsonshape.Of[T], rows []T, omitted int, names ...func(T) string) error {
 	return pagedOf(c, s, rows, len(rows)+omitted, omitted, names...)
 }
 
 // pagedOf is pagedPrefix for rows that the caller has already filtered. total is their number before that.
-func pagedOf[T any](c *call, s shape.Of[T], rows []T, total, omitted int, names ...func(T) string) error {
+func pagedOf[T any](c *call, s jsonshape.Of[T], rows []T, total, omitted int, names ...func(T) string) error {
 	if !c.queries().Has("page") {
 		return items(c, s, rows)
 	}
@@ -86,7 +88,7 @@ func pagedOf[T any](c *call, s shape.Of[T], rows []T, total, omitted int, names 
 			" page size: " + strconv.Itoa(p.size) + ", len: " + strconv.Itoa(len(rows)))}
 	}
 	shown := rows[from:min(from+p.size, len(rows))]
-	cols := shape.ParseColumns(c.query("columns"))
+	cols := jsonshape.ParseColumns(c.query("columns"))
 	return c.respond(http.StatusOK, func(e *encoder) {
 		e.Begin('{')
 		e.Member("total_count", integer(total), nil)
@@ -119,14 +121,14 @@ func filtered[T any](rows []T, fits func(T) bool) ([]T, error) {
 }
 
 // writeRows writes a list. A row that has none of the requested columns is written as [].
-func writeRows[T any](e *encoder, s shape.Of[T], rows []T, cols shape.Columns) {
+func writeRows[T any](e *encoder, s jsonshape.Of[T], rows []T, cols jsonshape.Columns) {
 	e.Begin('[')
 	for _, row := range rows {
 		e.Separate()
 		from := len(e.Buf)
 		s.Row(row).Write(e, cols)
 		e.EmptyAsList(from, cols)
-		if len(e.Buf) >= shape.FlushAt {
+		if len(e.Buf) >= jsonshape.FlushAt {
 			e.Flush(e)
 		}
 	}
@@ -134,7 +136,7 @@ func writeRows[T any](e *encoder, s shape.Of[T], rows []T, cols shape.Columns) {
 }
 
 // sortRows sorts rows as sort= and sort_reverse= request. Ties keep the incoming, default order.
-func sortRows[T any](c *call, s shape.Of[T], rows []T) error {
+func sortRows[T any](c *call, s jsonshape.Of[T], rows []T) error {
 	reverse, err := c.queryFlag("sort_reverse")
 	if err != nil {
 		return err
@@ -149,7 +151,7 @@ func sortRows[T any](c *call, s shape.Of[T], rows []T) error {
 }
 
 // sortBy sorts rows by the value at path, which is computed once per row.
-func sortBy[T any](s shape.Of[T], rows []T, path []string) {
+func sortBy[T any](s jsonshape.Of[T], rows []T, path []string) {
 	type keyed struct {
 		key value
 		row T
@@ -158,7 +160,7 @@ func sortBy[T any](s shape.Of[T], rows []T, path []string) {
 	for i, row := range rows {
 		sorted[i] = keyed{s.Member(row, path[0]).At(path[1:]).Sortable(), row}
 	}
-	slices.SortStableFunc(sorted, func(a, b keyed) int { return shape.Compare(a.key, b.key) })
+	slices.SortStableFunc(sorted, func(a, b keyed) int { return jsonshape.Compare(a.key, b.key) })
 	for i := range sorted {
 		rows[i] = sorted[i].row
 	}

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/jsonshape"
 )
 
 // thing is a row of a list under test.
@@ -18,11 +18,11 @@ type thing struct {
 	count value
 }
 
-var thingShape = shape.Of[thing]{
+var thingShape = jsonshape.Of[thing]{
 	{"name", func(t thing) value { return str(t.name) }},
 	{"count", func(t thing) value { return t.count }},
 	{"stats", func(t thing) value {
-		return of(obj(m("count", t.count), m("twice", of(obj(m("rate", shape.Float(0.5)))))))
+		return of(obj(m("count", t.count), m("twice", of(obj(m("rate", jsonshape.Float(0.5)))))))
 	}},
 }
 
@@ -38,7 +38,7 @@ func askThings(query string, things ...thing) (int, string) {
 }
 
 func TestList_SortAndColumns(t *testing.T) {
-	things := []thing{{"a", integer(2)}, {"b", missing}, {"c", str("x")}, {"d", null}, {"e", integer(-1)}, {"f", shape.Float(2.5)}, {"g", boolean(true)}}
+	things := []thing{{"a", integer(2)}, {"b", missing}, {"c", str("x")}, {"d", null}, {"e", integer(-1)}, {"f", jsonshape.Float(2.5)}, {"g", boolean(true)}}
 	for _, c := range []struct{ query, want string }{
 		{"columns=name", "abcdefg"},
 		{"columns=name&sort=name&sort_reverse=true", "gfedcba"},

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
-	"amqpd/internal/socket"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/socket"
 )
 
 // access is the authorisation that a route requires (management-api §3, §6).

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 func putVhostNamed(name string) meta.Command { return meta.PutVhost{Vhost: meta.Vhost{Name: name}} }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
 )
 
 // operator is a caller on the node's own machine who has proved to be root or the owner of the data

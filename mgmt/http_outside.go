@@ -16,9 +16,9 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/broker/auth"
-	"amqpd/internal/reach"
-	"amqpd/internal/steady"
+	"amqpd/internal/auth"
+	"amqpd/internal/plumbing/reach"
+	"amqpd/internal/plumbing/steady"
 )
 
 // A user from a login backend is not in the definitions. A proxied request carries the login in a header.

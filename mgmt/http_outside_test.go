@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
 )
 
 // tagBackend accepts everybody with one tag, or nobody if that is "".

@@ -3,7 +3,7 @@ package mgmt
 import (
 	"net"
 
-	"amqpd/internal/refusal"
+	"amqpd/internal/protocol/refusal"
 )
 
 // plainListener counts the clients of a port without TLS that begin with another protocol, which no handler sees.

@@ -10,8 +10,8 @@ import (
 	"net/url"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster"
 	"amqpd/mgmt/nodes"
 )
 

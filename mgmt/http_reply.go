@@ -9,14 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
 )
 
 // gzipFrom is the size in bytes above which a response is compressed (management-api §1).
 const gzipFrom = 300
 
-var encoders = sync.Pool{New: func() any { return &encoder{Buf: make([]byte, 0, shape.FlushAt+4<<10)} }}
+var encoders = sync.Pool{New: func() any { return &encoder{Buf: make([]byte, 0, jsonshape.FlushAt+4<<10)} }}
 
 var gzipWriters = sync.Pool{New: func() any {
 	z, _ := gzip.NewWriterLevel(io.Discard, gzip.BestSpeed)
@@ -25,8 +25,8 @@ var gzipWriters = sync.Pool{New: func() any {
 
 // item responds with one object, filtered by columns= (management-api §4). If no requested column
 // exists, the response is [].
-func (c *call) item(m shape.Composite) error {
-	cols := shape.ParseColumns(c.query("columns"))
+func (c *call) item(m jsonshape.Composite) error {
+	cols := jsonshape.ParseColumns(c.query("columns"))
 	return c.respond(http.StatusOK, func(e *encoder) {
 		m.Write(e, cols)
 		e.EmptyAsList(0, cols)
@@ -69,7 +69,7 @@ func (c *call) respond(status int, fill func(e *encoder)) error {
 	fill(e)
 	err := out.finish(e)
 	e.Flush = nil
-	if cap(e.Buf) <= 4*shape.FlushAt {
+	if cap(e.Buf) <= 4*jsonshape.FlushAt {
 		encoders.Put(e)
 	}
 	return err
@@ -176,7 +176,7 @@ type streamWriter struct {
 // Write implements io.Writer. It fails once the client is gone.
 func (w *streamWriter) Write(p []byte) (int, error) {
 	w.e.Buf = append(w.e.Buf, p...)
-	if len(w.e.Buf) >= shape.FlushAt {
+	if len(w.e.Buf) >= jsonshape.FlushAt {
 		w.out.more(w.e)
 	}
 	return len(p), w.out.failed

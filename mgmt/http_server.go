@@ -13,15 +13,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/audit"
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/internal/admission"
-	"amqpd/internal/outage"
-	"amqpd/internal/socket"
-	"amqpd/kv"
-	"amqpd/mgmt/internal/history"
+	"amqpd/internal/api/audit"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/outage"
+	"amqpd/internal/plumbing/admission"
+	"amqpd/internal/plumbing/kv"
+	"amqpd/internal/plumbing/socket"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/timeseries"
 	"amqpd/web"
 )
 
@@ -103,8 +103,8 @@ type Server struct {
 	certificates map[string]func() (string, time.Time) // by listener protocol; nil without TLS
 	settings     Settings
 	clock        func() int64 // Unix milliseconds
-	sampler      *history.Sampler
-	archive      *history.Archive // nil if samples are not saved
+	sampler      *timeseries.Sampler
+	archive      *timeseries.Archive // nil if samples are not saved
 	hub          *hub
 	findings     *findingsMonitor
 	attendance   *attendance
@@ -147,7 +147,7 @@ func New(o Options) *Server {
 	}
 	s.lookups, s.unwatch = make(chan struct{}, maxLookups), s.watchUsers()
 	s.hub = newHub(s, rand.Text()[:8])
-	s.sampler = history.NewSampler(s.nodes, s.clock, s.log)
+	s.sampler = timeseries.NewSampler(s.nodes, s.clock, s.log)
 	s.findings = newFindingsMonitor(s)
 	s.attendance, s.mirroring = newAttendance(s), newMirroring(s)
 	s.startRecorder()

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"amqpd/internal/socket"
+	"amqpd/internal/plumbing/socket"
 )
 
 // asked is a listener that signals when its address is requested.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/internal/steady"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/steady"
 )
 
 // Programs send a user name and password with each request. The console should not keep a password

@@ -9,10 +9,10 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster"
-	"amqpd/internal/steady"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/plumbing/steady"
 )
 
 // Every node keeps every session in memory. Two nodes compare a session by sending each other what they

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/node/memcluster"
 )
 

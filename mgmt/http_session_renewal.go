@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/internal/steady"
+	"amqpd/internal/auth"
+	"amqpd/internal/plumbing/steady"
 )
 
 // A session from a login at an identity provider outlasts its access token: the first request that finds the

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster/meta"
 )
 
 const (

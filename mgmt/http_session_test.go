@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // A session expires whether or not it is used, and one user's logins do not evict another's.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/jsonshape"
 )
 
 func newControl(w http.ResponseWriter) *http.ResponseController { return http.NewResponseController(w) }
@@ -122,7 +122,7 @@ func FuzzBody(f *testing.F) {
 			_, _ = b.table(key)
 			_, _ = b.tags(key)
 			_, _ = b.mandatoryText(key)
-			if v := shape.RawJSON(b[key]).JSON(); !json.Valid([]byte(v)) {
+			if v := jsonshape.RawJSON(b[key]).JSON(); !json.Valid([]byte(v)) {
 				t.Fatalf("%s shows as %s", b[key], v)
 			}
 		}

@@ -6,22 +6,22 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/limit"
-	"amqpd/policy"
+	"amqpd/internal/api/limituse"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/test/node/memcluster"
 )
 
 func TestLimitUse_EveryLimitOfTheDefinitionsReports(t *testing.T) {
 	n := newNode(t)
 	for _, l := range policy.Limits {
-		key, path := limit.Key{Limit: l.Name, Scope: limit.Vhost, Name: "/"}, "/api/vhost-limits/%2F/"
+		key, path := limituse.Key{Limit: l.Name, Scope: limituse.Vhost, Name: "/"}, "/api/vhost-limits/%2F/"
 		if l.Scope == policy.UserLimits {
-			key.Scope, key.Name, path = limit.User, "guest", "/api/user-limits/guest/"
+			key.Scope, key.Name, path = limituse.User, "guest", "/api/user-limits/guest/"
 		}
 		for value, want := range map[string]bool{"7": true, "-1": false} {
 			n.want(204, "", "PUT", path+l.Name, `{"value":`+value+`}`)
-			if slices.ContainsFunc(n.limitUse(), func(u limit.Use) bool { return u.Key == key }) != want {
+			if slices.ContainsFunc(n.limitUse(), func(u limituse.Use) bool { return u.Key == key }) != want {
 				t.Errorf("%v at %s: listed should be %v", key, value, want)
 			}
 		}
@@ -35,8 +35,8 @@ func TestLimitUse_InACluster(t *testing.T) {
 		n.addUser("outsider", []string{"management"})
 		n.apply(meta.PutVhostLimit{Vhost: "/", Limit: meta.Limit{Name: meta.MaxConnections, Value: 4}})
 		n.apply(meta.PutUserLimit{User: "guest", Limit: meta.Limit{Name: meta.MaxChannels, Value: 50}})
-		w.Brokers[2].ReportLimits(func() []limit.Use {
-			return []limit.Use{{Key: limit.Key{Limit: "tls-cert", Scope: limit.File, Name: "c.pem", Node: "amqpd@3"}, Unit: "certificate", ExpiresAt: 5}}
+		w.Brokers[2].ReportLimits(func() []limituse.Use {
+			return []limituse.Use{{Key: limituse.Key{Limit: "tls-cert", Scope: limituse.File, Name: "c.pem", Node: "amqpd@3"}, Unit: "certificate", ExpiresAt: 5}}
 		})
 		for _, node := range []int{1, 1, 2, 2} {
 			w.Dial(node)

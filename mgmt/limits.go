@@ -4,9 +4,9 @@ import (
 	"errors"
 	"strings"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // limitsObject returns limits as an object, which is {} if there are none.
@@ -30,7 +30,7 @@ func vhostLimits(c *call) error {
 			rows = append(rows, v)
 		}
 	}
-	return items(c, shape.Of[*meta.Vhost]{
+	return items(c, jsonshape.Of[*meta.Vhost]{
 		{"vhost", func(v *meta.Vhost) value { return str(v.Name) }},
 		{"value", func(v *meta.Vhost) value { return of(limitsObject(v.Limits)) }},
 	}, rows)
@@ -100,7 +100,7 @@ func userLimits(c *call) error {
 			return err
 		}
 	}
-	return items(c, shape.Of[*meta.User]{
+	return items(c, jsonshape.Of[*meta.User]{
 		{"user", func(u *meta.User) value { return str(u.Name) }},
 		{"value", func(u *meta.User) value { return of(limitsObject(u.Limits)) }},
 	}, rows)

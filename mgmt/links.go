@@ -7,27 +7,27 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/generation"
-	"amqpd/internal/link"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/shovel"
+	"amqpd/internal/amqpclient"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/links/shovel"
+	"amqpd/internal/rabbitmq/generation"
+	"amqpd/mgmt/jsonshape"
 )
 
 type linkStatus = broker.LinkStatus
 
 // anyLinkShape shows links of every kind alike. RabbitMQ has no such list.
-var anyLinkShape = shape.Of[linkStatus]{
+var anyLinkShape = jsonshape.Of[linkStatus]{
 	{"kind", func(s linkStatus) value { return str(s.Kind) }},
-	{"vhost", func(s linkStatus) value { return shape.StringOrMissing(s.Vhost) }},
+	{"vhost", func(s linkStatus) value { return jsonshape.StringOrMissing(s.Vhost) }},
 	{"name", func(s linkStatus) value { return str(s.Name) }},
 	{"static", func(s linkStatus) value { return boolean(s.Static) }},
-	{"node", func(s linkStatus) value { return shape.StringOrMissing(s.Node) }},
+	{"node", func(s linkStatus) value { return jsonshape.StringOrMissing(s.Node) }},
 	{"state", func(s linkStatus) value { return str(s.State) }},
 	{"since", func(s linkStatus) value { return integer(s.Since.UnixMilli()) }},
-	{"blocked", func(s linkStatus) value { return shape.StringOrMissing(whyBlocked(s)) }},
-	{"error", func(s linkStatus) value { return shape.StringOrMissing(s.Error) }},
+	{"blocked", func(s linkStatus) value { return jsonshape.StringOrMissing(whyBlocked(s)) }},
+	{"error", func(s linkStatus) value { return jsonshape.StringOrMissing(s.Error) }},
 	{"error_at", func(s linkStatus) value {
 		if s.Error == "" {
 			return missing
@@ -43,7 +43,7 @@ func objectOf[T any](fields map[string]T) value {
 	for key, v := range fields {
 		object[key] = v
 	}
-	return shape.FromAny(object)
+	return jsonshape.FromAny(object)
 }
 
 // whyBlocked returns why a connected link does not publish, or "".
@@ -54,15 +54,15 @@ func whyBlocked(s linkStatus) string {
 	return s.Details["blocked"]
 }
 
-var shovelShape = func() shape.Of[linkStatus] {
-	fields := shape.Of[linkStatus]{
+var shovelShape = func() jsonshape.Of[linkStatus] {
+	fields := jsonshape.Of[linkStatus]{
 		{"node", func(s linkStatus) value { return str(s.Node) }},
 		{"timestamp", func(s linkStatus) value { return str(s.Since.UTC().Format(time.DateTime)) }},
 		{"name", func(s linkStatus) value { return str(s.Name) }},
-		{"vhost", func(s linkStatus) value { return shape.StringOrMissing(s.Vhost) }},
+		{"vhost", func(s linkStatus) value { return jsonshape.StringOrMissing(s.Vhost) }},
 		{"type", func(s linkStatus) value { return str(map[bool]string{false: "dynamic", true: "static"}[s.Static]) }},
 		{"state", func(s linkStatus) value {
-			if s.State == shovel.Running && strings.HasPrefix(s.Details["blocked"], link.Alarm) {
+			if s.State == shovel.Running && strings.HasPrefix(s.Details["blocked"], amqpclient.Alarm) {
 				return str("blocked")
 			}
 			return str(s.State)
@@ -71,7 +71,7 @@ var shovelShape = func() shape.Of[linkStatus] {
 			if s.State == shovel.Running {
 				return missing
 			}
-			return shape.StringOrMissing(s.Error)
+			return jsonshape.StringOrMissing(s.Error)
 		}},
 		{"blocked_status", func(s linkStatus) value {
 			switch {
@@ -86,11 +86,11 @@ var shovelShape = func() shape.Of[linkStatus] {
 		{"remaining_unacked", func(s linkStatus) value { return remaining(s, 0) }},
 	}
 	for _, key := range []string{"pending", "forwarded", "refused", "unroutable"} {
-		fields = append(fields, shape.Of[linkStatus]{{key, func(s linkStatus) value { return integer(s.Counters[key]) }}}...)
+		fields = append(fields, jsonshape.Of[linkStatus]{{key, func(s linkStatus) value { return integer(s.Counters[key]) }}}...)
 	}
 	for _, side := range []string{"src_", "dest_"} {
 		for _, key := range []string{"uri", "protocol", "queue", "exchange", "exchange_key", "address"} {
-			fields = append(fields, shape.Of[linkStatus]{{side + key, func(s linkStatus) value {
+			fields = append(fields, jsonshape.Of[linkStatus]{{side + key, func(s linkStatus) value {
 				if text, has := s.Details[side+key]; has {
 					return str(text)
 				}
@@ -164,7 +164,7 @@ func getShovel(c *call) error {
 		return notFound()
 	}
 	shown := *p
-	shown.Value = link.WithoutLogins(p.Value)
+	shown.Value = amqpclient.WithoutLogins(p.Value)
 	return single(c, parameterShape, &shown)
 }
 

@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/patch/patchtest"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonpatch/patchtest"
 )
 
 // serve serves the API on a real socket and returns its address.

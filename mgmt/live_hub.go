@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // Limits on live updates.

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/timeseries"
 )
 
 // liveStream is one client of GET /api/events. It queues no events and only remembers which version of
@@ -116,7 +116,7 @@ func (st *liveStream) hello() {
 	for i, t := range st.targets {
 		paths[i] = t.path
 	}
-	st.send("hello", "", []byte(of(obj(m("node", str(st.c.s.broker.NodeName())), m("every", integer(history.Interval*1000)), m("topics", strs(paths)))).JSON()))
+	st.send("hello", "", []byte(of(obj(m("node", str(st.c.s.broker.NodeName())), m("every", integer(timeseries.Interval*1000)), m("topics", strs(paths)))).JSON()))
 }
 
 // follow sends a topic's changes since the client's version.
@@ -125,7 +125,7 @@ func (st *liveStream) follow(i int, t *liveTopic) {
 	if now.version == st.versions[i] {
 		return
 	}
-	begins := shape.AppendString([]byte(`{"topic":`), t.path)
+	begins := jsonshape.AppendString([]byte(`{"topic":`), t.path)
 	if now.status == http.StatusOK {
 		for _, s := range steps {
 			st.versions[i] = s.to
@@ -154,8 +154,8 @@ func (st *liveStream) sendObjects() {
 	var shown []value
 	for _, e := range events {
 		if (st.kinds["all"] || st.kinds[e.Kind]) && st.c.maySeeEvent(&e) {
-			shown = append(shown, of(obj(m("kind", str(e.Kind)), m("action", str(e.Action)), m("vhost", shape.StringOrMissing(e.Vhost)),
-				m("name", str(e.Name)), m("to", shape.StringOrMissing(e.To)), m("user", shape.StringOrMissing(e.User)))))
+			shown = append(shown, of(obj(m("kind", str(e.Kind)), m("action", str(e.Action)), m("vhost", jsonshape.StringOrMissing(e.Vhost)),
+				m("name", str(e.Name)), m("to", jsonshape.StringOrMissing(e.To)), m("user", jsonshape.StringOrMissing(e.User)))))
 		}
 	}
 	if shown != nil || missed {

@@ -13,8 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/history"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/timeseries"
 )
 
 // valve is a client that reads only while it is open.
@@ -195,7 +195,7 @@ func TestStream_Pace(t *testing.T) {
 		close(v.open)
 		stop := n.listen(v, "topic=/overview")
 		for range 12 { // a minute
-			time.Sleep(history.Interval * time.Second)
+			time.Sleep(timeseries.Interval * time.Second)
 			n.hub.sample()
 		}
 		synctest.Wait()
@@ -221,7 +221,7 @@ func TestStream_Shared(t *testing.T) {
 		stopA, stopB := n.listen(a, "topic=/overview"), n.listen(b, "topic=/overview")
 		synctest.Wait()
 		for range 10 {
-			time.Sleep(history.Interval * time.Second)
+			time.Sleep(timeseries.Interval * time.Second)
 			n.hub.sample()
 		}
 		synctest.Wait()

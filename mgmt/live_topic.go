@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/internal/budget"
-	"amqpd/mgmt/internal/patch"
+	"amqpd/internal/plumbing/budget"
+	"amqpd/mgmt/jsonpatch"
 )
 
 // topicPace limits each topic to 1/topicPace of a CPU: a response that takes 100 ms is recomputed at
@@ -93,7 +93,7 @@ func (t *liveTopic) put(status int, text []byte) {
 		status, text = http.StatusServiceUnavailable, errorBody("too_much", "the subscriptions of all streams exceed the node's memory limit for them")
 	}
 	t.current = snapshot{t.hub.version.Add(1), status, text}
-	if patch, short := patch.Make(old.textOrNull(), text); short && status == http.StatusOK && old.status == status {
+	if patch, short := jsonpatch.Make(old.textOrNull(), text); short && status == http.StatusOK && old.status == status {
 		t.patches = append(t.patches, step{old.version, t.current.version, patch})
 		t.patchBytes += len(patch)
 	} else {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // quotaTimeout is how long a publish waits for max-publish-rate.
@@ -215,7 +215,7 @@ func messageObject(msg *broker.Message, encoding string) object {
 	payload, as := payloadText(msg.Body, encoding)
 	return obj(m("payload_bytes", integer(msg.Size)), m("redelivered", boolean(msg.Redelivered)), m("exchange", str(msg.Exchange)),
 		m("routing_key", str(msg.RoutingKey)), m("message_count", integer(msg.Left)),
-		m("properties", shape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
+		m("properties", jsonshape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 
 // propertiesObject returns the properties that are set.
@@ -259,7 +259,7 @@ var propertyFields = []propertyField{
 			p.Headers, err = body{"headers": text}.table("headers")
 			return err
 		},
-		func(p *amqp.PropertyList) value { return shape.Table(p.Headers) },
+		func(p *amqp.PropertyList) value { return jsonshape.Table(p.Headers) },
 	},
 	byteProperty("delivery_mode", amqp.FlagDeliveryMode, func(p *amqp.PropertyList) *byte { return &p.DeliveryMode }),
 	byteProperty("priority", amqp.FlagPriority, func(p *amqp.PropertyList) *byte { return &p.Priority }),

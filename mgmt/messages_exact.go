@@ -7,8 +7,8 @@ import (
 	"math"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/internal/messagejson"
+	"amqpd/internal/api/messagejson"
+	"amqpd/internal/broker"
 )
 
 // RabbitMQ's JSON form of a message loses the types of headers, and bytes that are no UTF-8. So the console reads and publishes

@@ -10,26 +10,26 @@ import (
 	"strconv"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/apitext"
-	"amqpd/internal/plugins"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/internal/rabbitmq/plugins"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
+	"amqpd/mgmt/timeseries"
 )
 
 // node is one row of GET /api/nodes (management-api §8.2).
 type node struct {
 	nodes.Node
 	c        *call
-	read     history.Reader
-	readings []history.Reading
+	read     timeseries.Reader
+	readings []timeseries.Reading
 }
 
 // measure returns one of the node's metrics.
-func (n *node) measure(f history.Metric) history.Measurement {
+func (n *node) measure(f timeseries.Metric) timeseries.Measurement {
 	return n.read.MeasureFrom(f, n.readings, n.read.Node)
 }
 
@@ -49,11 +49,11 @@ func (n *node) enabledPlugins() value {
 }
 
 // nodeMetrics lists the node metrics that have a rate.
-var nodeMetrics = []history.Metric{
-	history.Memory, history.Files, history.Sockets, history.Processes, history.DiskFree, history.Collections, history.Collected,
-	history.Reads, history.ReadBytes, history.ReadAverage, history.Writes, history.WriteBytes, history.WriteAverage, history.Syncs, history.SyncAverage, history.SeekAverage,
-	history.ConnectionCreated, history.ConnectionClosed, history.ChannelCreated, history.ChannelClosed,
-	history.QueueDeclared, history.QueueCreated, history.QueueDeleted,
+var nodeMetrics = []timeseries.Metric{
+	timeseries.Memory, timeseries.Files, timeseries.Sockets, timeseries.Processes, timeseries.DiskFree, timeseries.Collections, timeseries.Collected,
+	timeseries.Reads, timeseries.ReadBytes, timeseries.ReadAverage, timeseries.Writes, timeseries.WriteBytes, timeseries.WriteAverage, timeseries.Syncs, timeseries.SyncAverage, timeseries.SeekAverage,
+	timeseries.ConnectionCreated, timeseries.ConnectionClosed, timeseries.ChannelCreated, timeseries.ChannelClosed,
+	timeseries.QueueDeclared, timeseries.QueueCreated, timeseries.QueueDeleted,
 }
 
 // nodeZeroMetrics lists metrics of components that only RabbitMQ has.
@@ -63,14 +63,14 @@ var nodeZeroMetrics = []string{
 }
 
 // nodeIdentity is the shape used with disable_stats.
-var nodeIdentity = shape.Of[*node]{
+var nodeIdentity = jsonshape.Of[*node]{
 	{"name", func(n *node) value { return str(n.Name) }},
 	{"type", func(*node) value { return str("disc") }},
 	{"running", func(n *node) value { return boolean(n.Running) }},
 }
 
 // nodeShape is the full shape. A node that is down has only its identity and an empty list of links.
-var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*node).links}}, omitIfNodeUnknown(slices.Concat(shape.Of[*node]{
+var nodeShape = slices.Concat(nodeIdentity, jsonshape.Of[*node]{{"cluster_links", (*node).links}}, omitIfNodeUnknown(slices.Concat(jsonshape.Of[*node]{
 	{"partitions", func(n *node) value { return strs(n.Unheard) }},
 	{"os_pid", func(n *node) value { return str(strconv.Itoa(n.OSPid)) }},
 	{"uptime", func(n *node) value { return integer(n.Uptime.Milliseconds()) }},
@@ -113,7 +113,7 @@ var nodeShape = slices.Concat(nodeIdentity, shape.Of[*node]{{"cluster_links", (*
 }, nodeMetricFields())))
 
 // omitIfNodeUnknown wraps fields so that they are omitted for a node that has not reported its state.
-func omitIfNodeUnknown(s shape.Of[*node]) shape.Of[*node] {
+func omitIfNodeUnknown(s jsonshape.Of[*node]) jsonshape.Of[*node] {
 	for i, f := range s {
 		s[i].Get = func(n *node) value {
 			if !n.Known {
@@ -125,12 +125,12 @@ func omitIfNodeUnknown(s shape.Of[*node]) shape.Of[*node] {
 	return s
 }
 
-func nodeMetricFields() (fields shape.Of[*node]) {
+func nodeMetricFields() (fields jsonshape.Of[*node]) {
 	for _, f := range nodeMetrics {
-		fields = append(fields, history.Fields(f, func(n *node) history.Measurement { return n.measure(f) })...)
+		fields = append(fields, timeseries.Fields(f, func(n *node) timeseries.Measurement { return n.measure(f) })...)
 	}
 	for _, key := range nodeZeroMetrics {
-		fields = append(fields, history.ZeroFields(key, func(n *node) history.Measurement { return n.measure(history.Zero) })...)
+		fields = append(fields, timeseries.ZeroFields(key, func(n *node) timeseries.Measurement { return n.measure(timeseries.Zero) })...)
 	}
 	return fields
 }
@@ -156,7 +156,7 @@ func (c *call) nodeRows() (list []*node, err error) {
 	}
 	for _, n := range c.all(0).Nodes() {
 		read := c.s.sampler.Node(n.Name, w)
-		list = append(list, &node{Node: n, c: c, read: read, readings: history.NodeReadings(&n)})
+		list = append(list, &node{Node: n, c: c, read: read, readings: timeseries.NodeReadings(&n)})
 	}
 	return list, nil
 }
@@ -186,25 +186,25 @@ func getNode(c *call) error {
 	}
 	all := slices.Clone(nodeShape)
 	if c.query("last_known") == "true" {
-		all = append(all, shape.Field[*node]{"last_known", (*node).lastKnown})
+		all = append(all, jsonshape.Field[*node]{"last_known", (*node).lastKnown})
 	}
 	if c.query("memory") == "true" {
-		all = append(all, shape.Field[*node]{"memory", func(n *node) value { return n.memory(memoryOf) }})
+		all = append(all, jsonshape.Field[*node]{"memory", func(n *node) value { return n.memory(memoryOf) }})
 	}
 	if c.query("binary") == "true" {
-		all = append(all, shape.Field[*node]{"binary", func(n *node) value { return n.memory(binariesOf) }})
+		all = append(all, jsonshape.Field[*node]{"binary", func(n *node) value { return n.memory(binariesOf) }})
 	}
 	return single(c, all, list[i])
 }
 
 // lastKnown returns the samples that this node has taken of a node that is now down. They are 0 for the time since.
 func (n *node) lastKnown() value {
-	if n.Known || !n.read.HasHistory(history.Memory) {
+	if n.Known || !n.read.HasHistory(timeseries.Memory) {
 		return missing
 	}
-	var fields shape.Of[*node]
-	for _, f := range []history.Metric{history.Memory, history.Files, history.Sockets, history.DiskFree} {
-		fields = append(fields, history.Fields(f, func(n *node) history.Measurement { return n.measure(f) })...)
+	var fields jsonshape.Of[*node]
+	for _, f := range []timeseries.Metric{timeseries.Memory, timeseries.Files, timeseries.Sockets, timeseries.DiskFree} {
+		fields = append(fields, timeseries.Fields(f, func(n *node) timeseries.Measurement { return n.measure(f) })...)
 	}
 	return fields.Bind(n)
 }
@@ -229,10 +229,10 @@ func (c *call) node() (*node, error) {
 // nodeLink is a node's connection to another node (management-api §8.2).
 type nodeLink struct {
 	broker.Link
-	read history.Reader
+	read timeseries.Reader
 }
 
-var linkShape = shape.Of[*nodeLink]{
+var linkShape = jsonshape.Of[*nodeLink]{
 	{"name", func(l *nodeLink) value { return str(l.Node) }},
 	{"peer_addr", func(l *nodeLink) value { host, _ := splitAddress(l.Peer); return str(host) }},
 	{"peer_port", func(l *nodeLink) value { _, port := splitAddress(l.Peer); return integer(port) }},
@@ -240,7 +240,7 @@ var linkShape = shape.Of[*nodeLink]{
 	{"sock_port", func(l *nodeLink) value { _, port := splitAddress(l.Own); return integer(port) }},
 	{"recv_bytes", func(l *nodeLink) value { return integer(l.Received) }},
 	{"send_bytes", func(l *nodeLink) value { return integer(l.Sent) }},
-	{"stats", func(l *nodeLink) value { return of(l.read.MeasureAll(history.LinkReadings(&l.Link), l.read.Node)) }},
+	{"stats", func(l *nodeLink) value { return of(l.read.MeasureAll(timeseries.LinkReadings(&l.Link), l.read.Node)) }},
 }
 
 // splitAddress splits a node's cluster address into host and port.
@@ -269,7 +269,7 @@ var nodeActions = map[string]meta.DrainNode{
 // namedNode returns the path's node from the cluster's definitions.
 func (c *call) namedNode() (*meta.Node, error) {
 	if c.s.broker.Cluster() == nil && c.path("node") == c.s.broker.NodeName() {
-		return nil, badRequest("node '%s' "+apitext.NotClustered, c.path("node"))
+		return nil, badRequest("node '%s' "+api.NotClustered, c.path("node"))
 	}
 	n, exists := c.view().NodeNamed(c.path("node"))
 	if !exists {
@@ -293,7 +293,7 @@ func maintainAlone(c *call) error {
 	}
 	command, known := nodeActions[action]
 	if !known || command.Leaving {
-		return badRequest("node '%s' "+apitext.NotClustered, c.path("node"))
+		return badRequest("node '%s' "+api.NotClustered, c.path("node"))
 	}
 	c.s.drained.Store(command.Draining)
 	c.s.log.Info("maintenance mode changed", "on", command.Draining)
@@ -346,12 +346,12 @@ func deleteNode(c *call) error {
 	err := c.s.broker.Forget(c.r.Context(), c.requester(), c.path("node"), c.query("queues") == "true")
 	if refused := (*meta.Error)(nil); errors.As(err, &refused) && errors.Is(refused, meta.ErrInUse) {
 		if refused.Why != "" {
-			return badRequest("%s"+apitext.NeedsQueuesTrue+" discards them", refused.Why)
+			return badRequest("%s"+api.NeedsQueuesTrue+" discards them", refused.Why)
 		}
 		if refused.Kind == "node" {
-			return badRequest("node '%s' "+apitext.NodeRunning, refused.Name)
+			return badRequest("node '%s' "+api.NodeRunning, refused.Name)
 		}
-		return badRequest("no other node has all messages of queue '%s' in vhost '%s'"+apitext.NeedsQueuesTrue+" deletes such queues, "+
+		return badRequest("no other node has all messages of queue '%s' in vhost '%s'"+api.NeedsQueuesTrue+" deletes such queues, "+
 			"also their replicas on running nodes. To keep a queue, first promote it with amqpd queue promote", refused.Name, refused.Vhost)
 	}
 	c.definitions = nil

@@ -1,7 +1,7 @@
 package mgmt
 
 import (
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // memoryCategories lists RabbitMQ's memory categories, which its console draws (management-api §8.2).

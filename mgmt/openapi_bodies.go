@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/jsonshape"
 )
 
 // requestBody describes the body of some routes for the OpenAPI document. The tests send each example to a node.
@@ -29,7 +29,7 @@ func bodyOf(route string) *requestBody {
 
 // describe returns the requestBody of an operation whose route has the given flags.
 func (b *requestBody) describe(flags media) object {
-	contentType, schema, example := "application/json", schemaNamed(b.name), of(shape.JSONText(b.example))
+	contentType, schema, example := "application/json", schemaNamed(b.name), of(jsonshape.JSONText(b.example))
 	switch {
 	case flags&blockIn != 0:
 		contentType, example = "application/octet-stream", missing

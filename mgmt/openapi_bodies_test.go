@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // jsonSchema is the part of JSON Schema that the OpenAPI document uses.

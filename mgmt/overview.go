@@ -9,28 +9,28 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
 	"amqpd/exchange"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/timeseries"
 )
 
 // overview is the data behind GET /api/overview (management-api §8.1).
 type overview struct {
 	c      *call
-	read   history.Reader
+	read   timeseries.Reader
 	totals broker.Totals // restricted to what the caller may see
 	all    bool          // the caller sees everything
 }
 
 // overviewAlways holds the fields that are also shown with disable_stats.
-var overviewAlways = shape.Of[*overview]{
+var overviewAlways = jsonshape.Of[*overview]{
 	{"management_version", (*overview).rabbitMQVersion},
 	{"rates_mode", func(*overview) value { return str("basic") }},
-	{"sample_retention_policies", func(*overview) value { return history.RetentionPolicies }},
+	{"sample_retention_policies", func(*overview) value { return timeseries.RetentionPolicies }},
 	{"exchange_types", func(o *overview) value { return exchangeTypes(o.c.s.broker) }},
 	{"product_version", (*overview).rabbitMQVersion},
 	{"product_name", func(*overview) value { return str("RabbitMQ") }},
@@ -61,7 +61,7 @@ func (o *overview) rabbitMQVersion() value { return str(o.c.s.broker.RabbitMQVer
 // clusterTags returns the cluster's labels. RabbitMQ exports them as an object, or as an empty list.
 func (o *overview) clusterTags() value {
 	if p, set := o.c.view().GlobalParameter(meta.ClusterTags); set && bytes.HasPrefix(p.Value, []byte("{")) {
-		return of(shape.JSONText(p.Value))
+		return of(jsonshape.JSONText(p.Value))
 	}
 	return of(obj())
 }
@@ -81,9 +81,9 @@ func fullVersion(amqpd string) value { return str("amqpd " + amqpd + " (" + runt
 // Erlang, but tools parse the field.
 const erlangVersion = "25.2.3"
 
-var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlways)], shape.Of[*overview]{
+var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlways)], jsonshape.Of[*overview]{
 	{"message_stats", func(o *overview) value {
-		stats := o.read.MessageStats(&o.totals.Stats, history.GroupAll)
+		stats := o.read.MessageStats(&o.totals.Stats, timeseries.GroupAll)
 		if stats.IsMissing() {
 			return of(obj())
 		}
@@ -96,10 +96,10 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 		if o.all {
 			churn = o.c.s.nodes.Churn()
 		}
-		return of(o.read.MeasureAll(history.ChurnReadings(&churn), o.read.Data))
+		return of(o.read.MeasureAll(timeseries.ChurnReadings(&churn), o.read.Data))
 	}},
 	{"queue_totals", func(o *overview) value {
-		return of(indivisible{o.read.MeasureAll(history.LengthReadings(&o.totals, &o.read), o.read.Lengths)})
+		return of(indivisible{o.read.MeasureAll(timeseries.LengthReadings(&o.totals, &o.read), o.read.Lengths)})
 	}},
 	{"object_totals", (*overview).objectTotals},
 	{"statistics_db_event_queue", func(*overview) value { return integer(0) }},
@@ -121,7 +121,7 @@ var overviewShape = append(overviewAlways[:len(overviewAlways):len(overviewAlway
 
 // overviewNoStats is the shape used with disable_stats.
 var overviewNoStats = append(overviewAlways[:len(overviewAlways):len(overviewAlways)],
-	shape.Field[*overview]{"object_totals", (*overview).objectTotals})
+	jsonshape.Field[*overview]{"object_totals", (*overview).objectTotals})
 
 // getOverview handles GET /api/overview.
 func getOverview(c *call) error {
@@ -153,7 +153,7 @@ func getMessageSizes(c *call) error {
 			sum.Counts[i] += count
 		}
 	}
-	var buckets shape.Array
+	var buckets jsonshape.Array
 	for i, count := range sum.Counts {
 		bound := missing
 		if i < len(sum.Counts)-1 {
@@ -166,7 +166,7 @@ func getMessageSizes(c *call) error {
 
 // sumVisible restricts the totals to the virtual hosts and connections that the caller may see, and
 // returns their combined history.
-func (o *overview) sumVisible(w history.Windows) history.Reader {
+func (o *overview) sumVisible(w timeseries.Windows) timeseries.Reader {
 	c := o.c
 	o.totals = broker.Totals{}
 	var visible []string
@@ -231,9 +231,9 @@ func (o *overview) countVisible() (exchanges, queues int) {
 
 // indivisible is an object that is written in full if any of its keys is requested (management-api
 // §4).
-type indivisible struct{ shape.Composite }
+type indivisible struct{ jsonshape.Composite }
 
-func (g indivisible) Write(e *encoder, _ shape.Columns) { g.Composite.Write(e, nil) }
+func (g indivisible) Write(e *encoder, _ jsonshape.Columns) { g.Composite.Write(e, nil) }
 
 // exchangeTypes lists the available exchange types.
 func exchangeTypes(b *broker.Broker) value {
@@ -294,7 +294,7 @@ type listener struct {
 	broker.Listener
 }
 
-var listenerShape = shape.Of[listener]{
+var listenerShape = jsonshape.Of[listener]{
 	{"node", func(l listener) value { return str(l.node) }},
 	{"protocol", func(l listener) value { return str(l.Protocol) }},
 	{"ip_address", func(l listener) value { return str(l.Host) }},

@@ -7,17 +7,17 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/federation"
-	"amqpd/internal/link"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
-	"amqpd/shovel"
+	"amqpd/internal/amqpclient"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/links/federation"
+	"amqpd/internal/links/shovel"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
-var parameterShape = shape.Of[*meta.Parameter]{
-	{"value", func(p *meta.Parameter) value { return shape.RawJSON(p.Value) }},
+var parameterShape = jsonshape.Of[*meta.Parameter]{
+	{"value", func(p *meta.Parameter) value { return jsonshape.RawJSON(p.Value) }},
 	{"vhost", func(p *meta.Parameter) value { return str(p.Vhost) }},
 	{"component", func(p *meta.Parameter) value { return str(p.Component) }},
 	{"name", func(p *meta.Parameter) value { return str(p.Name) }},
@@ -62,7 +62,7 @@ func parameters(c *call) error {
 func policiesAsParameters(view *meta.View, vhost string) []*meta.Parameter {
 	var rows []*meta.Parameter
 	for _, p := range view.Policies(vhost) {
-		value := obj(m("pattern", str(p.Pattern)), m("definition", shape.FromAny(map[string]any(p.Definition))),
+		value := obj(m("pattern", str(p.Pattern)), m("definition", jsonshape.FromAny(map[string]any(p.Definition))),
 			m("priority", integer(p.Priority)), m("apply-to", str(applyTo(p))))
 		rows = append(rows, &meta.Parameter{Vhost: vhost, Component: meta.ComponentPolicy, Name: p.Name, Value: json.RawMessage(of(value).JSON())})
 	}
@@ -134,7 +134,7 @@ func (c *call) storeCommand(value any) meta.Command {
 func (c *call) parameterWith(component string, value any) meta.Parameter {
 	return meta.Parameter{
 		Vhost: c.path("vhost"), Component: component, Name: c.path("name"),
-		Value: []byte(shape.FromAny(policy.Normalise(value)).JSON()),
+		Value: []byte(jsonshape.FromAny(policy.Normalise(value)).JSON()),
 	}.InOwnVhost()
 }
 
@@ -207,7 +207,7 @@ func (k component) commands(c *call, v any) ([]meta.Command, error) {
 	}
 	object, isObject := v.(map[string]any)
 	if !isObject {
-		return nil, invalid(c.path("name") + " not a list " + link.Term(v))
+		return nil, invalid(c.path("name") + " not a list " + amqpclient.Term(v))
 	}
 	return k.check(c, object)
 }
@@ -261,9 +261,9 @@ func deleteParameter(c *call) error {
 	return c.done(c.apply(meta.DeleteParameter{Vhost: p.Vhost, Component: p.Component, Name: p.Name}))
 }
 
-var globalParameterShape = shape.Of[*meta.GlobalParameter]{
+var globalParameterShape = jsonshape.Of[*meta.GlobalParameter]{
 	{"name", func(p *meta.GlobalParameter) value { return str(p.Name) }},
-	{"value", func(p *meta.GlobalParameter) value { return shape.RawJSON(p.Value) }},
+	{"value", func(p *meta.GlobalParameter) value { return jsonshape.RawJSON(p.Value) }},
 }
 
 // globalParameters handles GET /api/global-parameters.

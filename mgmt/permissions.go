@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"slices"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
-var permissionShape = shape.Of[*meta.Permission]{
+var permissionShape = jsonshape.Of[*meta.Permission]{
 	{"user", func(p *meta.Permission) value { return str(p.User) }},
 	{"vhost", func(p *meta.Permission) value { return str(p.Vhost) }},
 	{"configure", func(p *meta.Permission) value { return str(p.Configure) }},
@@ -118,7 +118,7 @@ func (b body) pattern(key string, into *string, show func(string) value) (err er
 // codes returns a string as a list of its bytes, as RabbitMQ does in some errors (management-api
 // §2.3).
 func codes(text string) value {
-	items := make(shape.Array, len(text))
+	items := make(jsonshape.Array, len(text))
 	for i := range len(text) {
 		items[i] = integer(text[i])
 	}
@@ -130,7 +130,7 @@ func deletePermission(c *call) error {
 	return c.done(c.apply(meta.DeletePermission{User: c.path("user"), Vhost: c.path("vhost")}))
 }
 
-var topicPermissionShape = shape.Of[*meta.TopicPermission]{
+var topicPermissionShape = jsonshape.Of[*meta.TopicPermission]{
 	{"user", func(p *meta.TopicPermission) value { return str(p.User) }},
 	{"vhost", func(p *meta.TopicPermission) value { return str(p.Vhost) }},
 	{"exchange", func(p *meta.TopicPermission) value { return str(p.Exchange) }},

@@ -6,23 +6,23 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // policyShape is the JSON form of a policy or operator policy (management-api §6.3).
-func (c *call) policyShape() shape.Of[policy.Policy] {
-	return slices.Concat(policyFields, shape.Of[policy.Policy]{{"passed_over_by", c.passedOverBy}, {"without_effect", c.policyWithoutEffect}})
+func (c *call) policyShape() jsonshape.Of[policy.Policy] {
+	return slices.Concat(policyFields, jsonshape.Of[policy.Policy]{{"passed_over_by", c.passedOverBy}, {"without_effect", c.policyWithoutEffect}})
 }
 
-var policyFields = shape.Of[policy.Policy]{
+var policyFields = jsonshape.Of[policy.Policy]{
 	{"vhost", func(p policy.Policy) value { return str(p.Vhost) }},
 	{"name", func(p policy.Policy) value { return str(p.Name) }},
 	{"pattern", func(p policy.Policy) value { return str(p.Pattern) }},
 	{"apply-to", func(p policy.Policy) value { return str(applyTo(p)) }},
-	{"definition", func(p policy.Policy) value { return shape.FromAny(map[string]any(p.Definition)) }},
+	{"definition", func(p policy.Policy) value { return jsonshape.FromAny(map[string]any(p.Definition)) }},
 	{"priority", func(p policy.Policy) value { return integer(p.Priority) }},
 }
 
@@ -207,9 +207,9 @@ func (s policyKind) deleteCommand(c *call) meta.Command {
 
 // policyKeyShape describes a queue argument or policy key for the console's forms. It is an amqpd
 // extension; RabbitMQ's console hard-codes this information.
-var policyKeyShape = shape.Of[*policy.Row]{
-	{"key", func(r *policy.Row) value { return shape.StringOrMissing(r.Key) }},
-	{"argument", func(r *policy.Row) value { return shape.StringOrMissing(r.Argument) }},
+var policyKeyShape = jsonshape.Of[*policy.Row]{
+	{"key", func(r *policy.Row) value { return jsonshape.StringOrMissing(r.Key) }},
+	{"argument", func(r *policy.Row) value { return jsonshape.StringOrMissing(r.Argument) }},
 	{"type", func(r *policy.Row) value { return str(formNames[keyCheck(r).Form]) }},
 	{"choices", func(r *policy.Row) value {
 		if c := keyCheck(r); c.Words != nil {
@@ -241,7 +241,7 @@ var policyKeyShape = shape.Of[*policy.Row]{
 		return onlyTrue(strings.HasPrefix(r.Doc, "Accepted") && strings.Contains(r.Doc, noEffect))
 	}},
 	{"description", func(r *policy.Row) value { return str(r.Doc) }},
-	{"classic_with", func(r *policy.Row) value { return shape.StringOrMissing(r.ClassicWith) }}, // classic queues take the row beside that key
+	{"classic_with", func(r *policy.Row) value { return jsonshape.StringOrMissing(r.ClassicWith) }}, // classic queues take the row beside that key
 	{"passed_over_by", func(r *policy.Row) value { // queue types that ignore a policy with this key
 		kinds := []string{}
 		for _, k := range supportedKinds {

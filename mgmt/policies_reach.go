@@ -3,10 +3,10 @@ package mgmt
 import (
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/preview"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/preview"
 )
 
 var reachInputs = []input{{name: "reach", kind: "boolean", doc: "Add governed_queues, governed_exchanges, ignored_by_queues and shadowed_by to each policy. Not in RabbitMQ"}}
@@ -61,7 +61,7 @@ func (s policyKind) reachIn(c *call, vhost string) *policyReach {
 }
 
 // reachFields returns the fields that reach=true adds. They cost a visit of every queue, so they are not in the plain list.
-func (s policyKind) reachFields(c *call) shape.Of[policy.Policy] {
+func (s policyKind) reachFields(c *call) jsonshape.Of[policy.Policy] {
 	byVhost := map[string]*policyReach{}
 	in := func(vhost string) *policyReach {
 		if byVhost[vhost] == nil {
@@ -70,7 +70,7 @@ func (s policyKind) reachFields(c *call) shape.Of[policy.Policy] {
 		return byVhost[vhost]
 	}
 	end := time.Now().Add(filterTime)
-	return shape.Of[policy.Policy]{
+	return jsonshape.Of[policy.Policy]{
 		{"governed_queues", func(p policy.Policy) value { return integer(in(p.Vhost).queues[p.Name]) }},
 		{"governed_exchanges", func(p policy.Policy) value { return integer(in(p.Vhost).exchanges[p.Name]) }},
 		{"ignored_by_queues", func(p policy.Policy) value { return s.ignoredBy(c, &p, in(p.Vhost), end) }},

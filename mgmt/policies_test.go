@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 func TestPolicies_SlowPatternIsReported(t *testing.T) {

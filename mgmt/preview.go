@@ -3,11 +3,11 @@ package mgmt
 import (
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
-	"amqpd/internal/apitext"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
 )
 
@@ -48,7 +48,7 @@ func getNodePreview(c *call) error {
 	case n.Alive && c.s.nodes.Outage().Absent(n.ID): // only a majority can declare the node down
 		return cluster.ErrNoLeader
 	case n.Alive:
-		return badRequest("node '%s' "+apitext.NodeRunning, n.Name)
+		return badRequest("node '%s' "+api.NodeRunning, n.Name)
 	}
 	all := nodes.Standings(c.s.broker).Nodes
 	needed := slices.ContainsFunc(all, func(s nodes.Standing) bool { return s.ID == n.ID && s.Needed })
@@ -78,7 +78,7 @@ func (c *call) preview(p *nodes.Preview, more ...member) error {
 		if counts[x.Effect]++; listed[x.Effect] < limit && c.seesVhost(x.Vhost) {
 			listed[x.Effect]++
 			queues = append(queues, of(obj(m("vhost", str(x.Vhost)), m("name", str(x.Name)),
-				m("effect", str(nodes.Effects[x.Effect])), m("reason", shape.StringOrMissing(x.Reason)))))
+				m("effect", str(nodes.Effects[x.Effect])), m("reason", jsonshape.StringOrMissing(x.Reason)))))
 		}
 	}
 	var counted object

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/preview"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
+	"amqpd/mgmt/preview"
 )
 
 // The routes below /api/preview say what a change would do, and change nothing. Each takes the body of the change itself,
@@ -156,8 +156,8 @@ func (c *call) previewChange(change preview.Change) error {
 // JSON text. So the entries are encoded and sent one at a time.
 type previewItems []preview.Entry
 
-// Write implements shape.Composite.
-func (items previewItems) Write(e *encoder, _ shape.Columns) {
+// Write implements jsonshape.Composite.
+func (items previewItems) Write(e *encoder, _ jsonshape.Columns) {
 	e.Begin('[')
 	for i := range items {
 		e.Element(marshalled(&items[i]), nil)
@@ -165,7 +165,7 @@ func (items previewItems) Write(e *encoder, _ shape.Columns) {
 	e.End(']')
 }
 
-// Member implements shape.Composite.
+// Member implements jsonshape.Composite.
 func (previewItems) Member(string) value { return missing }
 
 func (c *call) wantedEffects() (effects []preview.Effect, err error) {
@@ -203,12 +203,12 @@ func previewTotals(t *preview.Totals) value {
 // marshalled returns a value that package json encodes. It may hold only what JSON can express.
 func marshalled(v any) value { return of(jsonText(v)) }
 
-func jsonText(v any) shape.JSONText {
+func jsonText(v any) jsonshape.JSONText {
 	text, err := json.Marshal(v)
 	if err != nil {
 		panic("BUG: " + err.Error())
 	}
-	return shape.JSONText(text)
+	return jsonshape.JSONText(text)
 }
 
 // getPatternMatches handles GET /api/preview/pattern/{vhost}. It serves a form whose policy is still incomplete.

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/preview"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/preview"
 	"amqpd/test/node/memcluster"
 )
 

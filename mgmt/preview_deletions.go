@@ -1,8 +1,8 @@
 package mgmt
 
 import (
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/preview"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/preview"
 )
 
 // The deletion of a queue, an exchange or a binding can cut the dead-letter route of another queue. These previews name

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/mgmt/internal/preview"
+	"amqpd/mgmt/preview"
 	"amqpd/test/node/memcluster"
 )
 

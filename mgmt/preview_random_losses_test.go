@@ -11,7 +11,7 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 	testnode "amqpd/test/node"
 	"amqpd/test/node/memcluster"
 )

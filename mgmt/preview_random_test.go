@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/testseed"
-	"amqpd/mgmt/internal/preview"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/testseed"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/preview"
 	testnode "amqpd/test/node"
 	"amqpd/test/node/memcluster"
 )

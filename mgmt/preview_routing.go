@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 
 	"amqpd/exchange"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 var routingInputs = []input{
@@ -54,8 +54,8 @@ func routingStep(s *exchange.Step) value {
 		if match.Kind == exchange.ToExchange {
 			kind = "exchange"
 		}
-		matches[i] = of(obj(m("destination", str(match.Name)), m("destination_type", str(kind)), m("pattern", shape.StringOrMissing(match.Pattern))))
+		matches[i] = of(obj(m("destination", str(match.Name)), m("destination_type", str(kind)), m("pattern", jsonshape.StringOrMissing(match.Pattern))))
 	}
 	return of(obj(m("exchange", str(s.Exchange)), m("type", str(string(s.Type))), m("delay", integer(s.Delay)), m("random", boolean(s.Random)),
-		m("matches", list(matches...)), m("alternate", shape.StringOrMissing(s.Alternate))))
+		m("matches", list(matches...)), m("alternate", jsonshape.StringOrMissing(s.Alternate))))
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 func TestRouting_RefusesBadQuestions(t *testing.T) {

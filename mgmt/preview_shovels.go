@@ -1,9 +1,9 @@
 package mgmt
 
 import (
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/preview"
-	"amqpd/shovel"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/links/shovel"
+	"amqpd/mgmt/preview"
 )
 
 // previewShovel handles POST /api/preview/shovels/{vhost}/{name}.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/preview"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/preview"
 )
 
 const transferPreviewRoute = "POST /api/preview/queues/{vhost}/{queue}/transfers"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
 )
 
@@ -39,9 +39,9 @@ type queueClient struct {
 	heldFor                  int64 // seconds
 }
 
-var queueClientShape = shape.Of[*queueClient]{
+var queueClientShape = jsonshape.Of[*queueClient]{
 	{"name", func(x *queueClient) value { return str(x.name) }},
-	{"user_provided_name", func(x *queueClient) value { return shape.StringOrMissing(x.providedName) }},
+	{"user_provided_name", func(x *queueClient) value { return jsonshape.StringOrMissing(x.providedName) }},
 	{"user", func(x *queueClient) value { return str(x.user) }},
 	{"node", func(x *queueClient) value { return str(x.node) }},
 	{"state", func(x *queueClient) value { return str(x.state) }},
@@ -49,8 +49,8 @@ var queueClientShape = shape.Of[*queueClient]{
 	{"consumers", func(x *queueClient) value { return integer(x.consumers) }},
 	{"messages_unacknowledged", func(x *queueClient) value { return integer(x.unacked) }},
 	{"oldest_unacked_age_seconds", func(x *queueClient) value { return integer(x.heldFor) }},
-	{"consume_rate", func(x *queueClient) value { return shape.Float(x.consumeRate) }},
-	{"publish_rate", func(x *queueClient) value { return shape.Float(x.publishRate) }},
+	{"consume_rate", func(x *queueClient) value { return jsonshape.Float(x.consumeRate) }},
+	{"publish_rate", func(x *queueClient) value { return jsonshape.Float(x.publishRate) }},
 }
 
 // queueClients describes the clients of one queue. Its fields are amqpd extensions.
@@ -176,9 +176,9 @@ func (l *queueClients) listClosed(c *call, groups []broker.ClosedPublishers) {
 			groups[i+1].Connections += g.Connections
 			groups[i+1].Rate += g.Rate
 		case c.sees(g.User):
-			shown = append(shown, of(obj(m("user", str(g.User)), m("peer_host", shape.StringOrMissing(g.Host)),
-				m("user_provided_name", shape.StringOrMissing(g.Name)), m("protocol", str(g.Protocol)),
-				m("connections", integer(g.Connections)), m("publish_rate", shape.Float(g.Rate)), m("last_at", integer(g.Last)))))
+			shown = append(shown, of(obj(m("user", str(g.User)), m("peer_host", jsonshape.StringOrMissing(g.Host)),
+				m("user_provided_name", jsonshape.StringOrMissing(g.Name)), m("protocol", str(g.Protocol)),
+				m("connections", integer(g.Connections)), m("publish_rate", jsonshape.Float(g.Rate)), m("last_at", integer(g.Last)))))
 		default:
 			l.hidden++
 		}

@@ -9,14 +9,14 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/generation"
-	"amqpd/internal/steady"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/internal/policy"
+	"amqpd/internal/rabbitmq/generation"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
+	"amqpd/mgmt/timeseries"
 )
 
 // queueRow is one row of the queue list (management-api §8.7). The queue's state is read when the
@@ -32,8 +32,8 @@ type queueRow struct {
 // queueContext holds what all rows of one response share.
 type queueContext struct {
 	all     *nodes.All
-	sampler *history.Sampler
-	windows history.Windows
+	sampler *timeseries.Sampler
+	windows timeseries.Windows
 	heads   *nodes.Heads
 
 	publishers map[uint64]int       // see publisherCount
@@ -44,7 +44,7 @@ type queueContext struct {
 	lastKnown  bool // the request asks for that field
 }
 
-func (c *call) queueContext(w history.Windows, want nodes.Want) *queueContext {
+func (c *call) queueContext(w timeseries.Windows, want nodes.Want) *queueContext {
 	all := c.all(want)
 	return &queueContext{
 		all: all, sampler: c.s.sampler, windows: w, heads: all.Heads(), findings: c.queueFindings(), generation: c.s.broker.Generation(),
@@ -56,7 +56,7 @@ func (c *call) queueContext(w history.Windows, want nodes.Want) *queueContext {
 type queueState struct {
 	broker.QueueView
 	known bool // the queue's node is up, so there are statistics
-	read  history.Reader
+	read  timeseries.Reader
 }
 
 // now returns the queue's state, reading it on first use.
@@ -73,22 +73,22 @@ func (a *queueContext) stateOf(def *meta.Queue) queueState {
 }
 
 // count returns the number of the queue's messages that f stands for.
-func (q *queueRow) count(f history.Metric) int {
+func (q *queueRow) count(f timeseries.Metric) int {
 	switch v := q.now(); f {
-	case history.Unacked:
+	case timeseries.Unacked:
 		return v.Unacked
-	case history.Delayed:
+	case timeseries.Delayed:
 		return v.Delayed
-	case history.Prepared:
+	case timeseries.Prepared:
 		return v.Prepared
-	case history.Messages:
+	case timeseries.Messages:
 		return v.Messages()
 	default:
 		return v.Ready
 	}
 }
 
-func (q *queueRow) length(f history.Metric) history.Measurement {
+func (q *queueRow) length(f timeseries.Metric) timeseries.Measurement {
 	v := q.now()
 	return v.read.Measure(f, int64(q.count(f)), v.read.Lengths)
 }
@@ -179,7 +179,7 @@ func replicated(get func(*queueRow) value) func(*queueRow) value {
 }
 
 // omitIfQueueUnknown wraps fields so that they are omitted for a queue whose node is down.
-func omitIfQueueUnknown(s shape.Of[*queueRow]) shape.Of[*queueRow] {
+func omitIfQueueUnknown(s jsonshape.Of[*queueRow]) jsonshape.Of[*queueRow] {
 	for i, f := range s {
 		s[i].Get = func(q *queueRow) value {
 			if !q.now().known {
@@ -191,7 +191,7 @@ func omitIfQueueUnknown(s shape.Of[*queueRow]) shape.Of[*queueRow] {
 	return s
 }
 
-var queueDefinition = shape.Of[*queueRow]{
+var queueDefinition = jsonshape.Of[*queueRow]{
 	{"name", func(q *queueRow) value { return str(q.def.Name) }},
 	{"vhost", func(q *queueRow) value { return str(q.def.Vhost) }},
 	{"type", func(q *queueRow) value { return str(q.def.Kind) }},
@@ -204,14 +204,14 @@ var queueDefinition = shape.Of[*queueRow]{
 	{"online", replicated(func(q *queueRow) value { return strs(q.replicas().Names(nodes.Online)) })},
 }
 
-var queueLengths = omitIfQueueUnknown(shape.Of[*queueRow]{
+var queueLengths = omitIfQueueUnknown(jsonshape.Of[*queueRow]{
 	{"messages", func(q *queueRow) value { return integer(q.now().Messages()) }},
 	{"messages_ready", func(q *queueRow) value { return integer(q.now().Ready) }},
 	{"messages_unacknowledged", func(q *queueRow) value { return integer(q.now().Unacked) }},
 })
 
 // queueMirrors lists a mirrored queue's replica nodes. Every queue shape includes it.
-var queueMirrors = shape.Of[*queueRow]{
+var queueMirrors = jsonshape.Of[*queueRow]{
 	{"slave_nodes", classic(func(q *queueRow) value { return q.mirrors(nodes.Running) })},
 	{"synchronised_slave_nodes", classic(func(q *queueRow) value { return q.mirrors(nodes.Synced) })},
 }
@@ -219,12 +219,12 @@ var queueMirrors = shape.Of[*queueRow]{
 // queueNoStats is the shape used with disable_stats, and queueTotals the one used if
 // enable_queue_totals is also set (management-api §5.3).
 var (
-	queueNoStats = slices.Concat(queueDefinition, queueMirrors, shape.Of[*queueRow]{
+	queueNoStats = slices.Concat(queueDefinition, queueMirrors, jsonshape.Of[*queueRow]{
 		{"node", (*queueRow).nodeUnlessQuorum},
 		{"state", func(q *queueRow) value { return str(q.stateOr("live")) }},
-		{"policy", func(q *queueRow) value { return shape.StringOrMissing(q.now().Policy) }},
+		{"policy", func(q *queueRow) value { return jsonshape.StringOrMissing(q.now().Policy) }},
 	})
-	queueTotals = slices.Concat(queueDefinition.Without("exclusive"), queueLengths, queueMirrors, shape.Of[*queueRow]{
+	queueTotals = slices.Concat(queueDefinition.Without("exclusive"), queueLengths, queueMirrors, jsonshape.Of[*queueRow]{
 		{"exclusive", func(q *queueRow) value {
 			if q.hasMembers() {
 				return null
@@ -235,11 +235,11 @@ var (
 		{"type_specific", nullForStream},
 		{"node", (*queueRow).nodeUnlessQuorum},
 		{"state", func(q *queueRow) value { return str(q.stateOr("running")) }},
-		{"policy", func(q *queueRow) value { return shape.StringOrMissing(q.now().Policy) }},
+		{"policy", func(q *queueRow) value { return jsonshape.StringOrMissing(q.now().Policy) }},
 	})
 )
 
-var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, streamFields, ageFields, waitingFields, discardFields, shape.Of[*queueRow]{
+var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFields()), queueMirrors, streamFields, ageFields, waitingFields, discardFields, jsonshape.Of[*queueRow]{
 	{"node", func(q *queueRow) value { return str(q.node()) }},
 	{"findings", func(q *queueRow) value { return q.shared.findings(q) }},
 	{"copies", (*queueRow).replicaDetails},
@@ -252,20 +252,20 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 		}
 		return missing
 	})},
-	{"policy", func(q *queueRow) value { return shape.StringOrNull(q.now().Policy) }},
-	{"operator_policy", func(q *queueRow) value { return shape.StringOrNull(q.now().OperatorPolicy) }},
+	{"policy", func(q *queueRow) value { return jsonshape.StringOrNull(q.now().Policy) }},
+	{"operator_policy", func(q *queueRow) value { return jsonshape.StringOrNull(q.now().OperatorPolicy) }},
 	{"effective_policy_definition", func(q *queueRow) value { return policyDefinition(q.now().EffectivePolicy) }},
 	{"delivery_limit", quorum((*queueRow).deliveryLimit)},
-}, omitIfQueueUnknown(shape.Of[*queueRow]{
+}, omitIfQueueUnknown(jsonshape.Of[*queueRow]{
 	{"message_stats", func(q *queueRow) value { return q.messageStats() }},
 	{"stale", func(q *queueRow) value { return onlyTrue(q.shared.all.IsStale(q.def)) }},
 	{"consumers", func(q *queueRow) value { return integer(q.now().Consumers) }},
 	{"publishers", replicated(func(q *queueRow) value { return integer(q.shared.publisherCount(q.def.ID)) })},
 	{"consumer_capacity", (*queueRow).capacity},
 	{"consumer_utilisation", (*queueRow).capacity},
-	{"exclusive_consumer_tag", classic(func(q *queueRow) value { return shape.StringOrNull(q.now().ExclusiveTag) })},
-	{"single_active_consumer_tag", classic(func(q *queueRow) value { return shape.StringOrNull(q.now().SingleActiveTag) })},
-	{"single_active_consumer_ctag", quorum(func(q *queueRow) value { return shape.StringOrNull(q.now().SingleActiveTag) })},
+	{"exclusive_consumer_tag", classic(func(q *queueRow) value { return jsonshape.StringOrNull(q.now().ExclusiveTag) })},
+	{"single_active_consumer_tag", classic(func(q *queueRow) value { return jsonshape.StringOrNull(q.now().SingleActiveTag) })},
+	{"single_active_consumer_ctag", quorum(func(q *queueRow) value { return jsonshape.StringOrNull(q.now().SingleActiveTag) })},
 	{"single_active_consumer_pid", quorum(func(*queueRow) value { return null })},
 	{"head_message_timestamp", classic(func(q *queueRow) value {
 		if at, has := q.shared.heads.Timestamp(q.def); has {
@@ -309,20 +309,20 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	{"owner_pid_details", func(q *queueRow) value { return q.owner() }},
 	{"backing_queue_status", func(q *queueRow) value { return q.backing() }},
 	{"reductions", func(*queueRow) value { return integer(0) }},
-	{"reductions_details", func(q *queueRow) value { m := q.length(history.Zero); return m.Details() }},
+	{"reductions_details", func(q *queueRow) value { m := q.length(timeseries.Zero); return m.Details() }},
 	{"garbage_collection", func(*queueRow) value { return noGCStats }},
 }))
 
-func queueLengthFields() shape.Of[*queueRow] {
-	var fields shape.Of[*queueRow]
-	for _, f := range []history.Metric{history.Messages, history.Ready, history.Unacked} {
-		fields = append(fields, history.Fields(f, func(q *queueRow) history.Measurement { return q.length(f) })...)
+func queueLengthFields() jsonshape.Of[*queueRow] {
+	var fields jsonshape.Of[*queueRow]
+	for _, f := range []timeseries.Metric{timeseries.Messages, timeseries.Ready, timeseries.Unacked} {
+		fields = append(fields, timeseries.Fields(f, func(q *queueRow) timeseries.Measurement { return q.length(f) })...)
 	}
 	return fields
 }
 
 // singleQueueShape adds the fields that appear only when a single queue is requested.
-var singleQueueShape = append(queueShape.Without("copies"), shape.Of[*queueRow]{
+var singleQueueShape = append(queueShape.Without("copies"), jsonshape.Of[*queueRow]{
 	{"copies", (*queueRow).comparedReplicas},
 	{"consumer_details", func(q *queueRow) value {
 		return consumerDetails(q.shared.all.QueueConsumers(q.def.Vhost, q.def.Name))
@@ -338,7 +338,7 @@ var singleQueueShape = append(queueShape.Without("copies"), shape.Of[*queueRow]{
 
 func (q *queueRow) messageStats() value {
 	v := q.now()
-	return v.read.MessageStats(&v.Stats, history.GroupPublish, history.GroupDeliver)
+	return v.read.MessageStats(&v.Stats, timeseries.GroupPublish, timeseries.GroupDeliver)
 }
 
 // stateOr returns the queue's state if it is abnormal, and healthy otherwise. Idleness is reported
@@ -413,7 +413,7 @@ func (q *queueRow) capacity() value {
 	if q.now().Consumers == 0 {
 		return integer(0)
 	}
-	return shape.Float(q.now().Capacity)
+	return jsonshape.Float(q.now().Capacity)
 }
 
 // backing returns backing_queue_status, RabbitMQ's view of a classic queue's internals. RabbitMQ keeps
@@ -429,7 +429,7 @@ func (q *queueRow) backing() value {
 		for _, c := range counters {
 			sum += rateOf(&v.read, &v.Stats, c)
 		}
-		return shape.Float(sum)
+		return jsonshape.Float(sum)
 	}
 	mode := "default"
 	if text, ok := q.def.Arguments.Get("x-queue-mode"); ok {
@@ -461,7 +461,7 @@ func shownArguments(arguments amqp.Table, number int) value {
 			arguments = arguments.With(f.Key, amqp.LongStr("undefined"))
 		}
 	}
-	return shape.Table(arguments)
+	return jsonshape.Table(arguments)
 }
 
 // policyDefinition returns a policy's keys as an object, which is {} if there are none.
@@ -473,11 +473,11 @@ func policyDefinition(d policy.Definition) value {
 	if err != nil { // cannot happen: it was decoded from JSON
 		return of(obj())
 	}
-	return of(shape.JSONText(text))
+	return of(jsonshape.JSONText(text))
 }
 
 // queueShapeOf returns full, or a reduced shape if the query disables statistics.
-func (c *call) queueShapeOf(full shape.Of[*queueRow]) shape.Of[*queueRow] {
+func (c *call) queueShapeOf(full jsonshape.Of[*queueRow]) jsonshape.Of[*queueRow] {
 	switch {
 	case !c.disableStats():
 		return full

@@ -3,12 +3,12 @@ package mgmt
 import (
 	"time"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
 )
 
 // ageFields say how long a queue's messages have waited. They are amqpd extensions.
-var ageFields = omitIfQueueUnknown(shape.Of[*queueRow]{
+var ageFields = omitIfQueueUnknown(jsonshape.Of[*queueRow]{
 	{"oldest_message_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Message) }},
 	{"oldest_unacked_age_seconds", func(q *queueRow) value { return ageOf(q.now().Oldest.Unacked) }},
 	{"slow_consumers", func(q *queueRow) value { return unlessZero(int64(q.now().SlowConsumers)) }},
@@ -36,7 +36,7 @@ func (c *call) lagHistory(groups []broker.StreamGroup) value {
 	for _, g := range groups {
 		var points []value
 		c.s.broker.LagHistory(q.ID, g.Name, func(at int64, messages uint64, behind time.Duration) {
-			points = append(points, of(obj(m("timestamp", integer(at)), m("lag", integer(messages)), m("lag_seconds", shape.Float(behind.Seconds())))))
+			points = append(points, of(obj(m("timestamp", integer(at)), m("lag", integer(messages)), m("lag_seconds", jsonshape.Float(behind.Seconds())))))
 		})
 		if points != nil {
 			all = append(all, m(g.Name, list(points...)))

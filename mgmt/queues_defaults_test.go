@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 )
 

@@ -3,11 +3,11 @@ package mgmt
 import (
 	"slices"
 
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/jsonshape"
 )
 
 // lastKnownFields has the fields of last_known that a running queue has itself.
-var lastKnownFields = slices.Concat(queueLengthFields(), shape.Of[*queueRow]{{"message_stats", (*queueRow).messageStats}})
+var lastKnownFields = slices.Concat(queueLengthFields(), jsonshape.Of[*queueRow]{{"message_stats", (*queueRow).messageStats}})
 
 // lastKnown returns what a queue's leader has last reported, while the queue is down or that node does not answer. The
 // counts appear only on request, so that no client takes them for current ones.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // pauseQueue returns the handler of PUT /api/queues/{vhost}/{queue}/pause or resume. It runs on the queue's leader if

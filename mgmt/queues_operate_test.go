@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/node/memcluster"
 )
 

@@ -3,7 +3,7 @@ package mgmt
 import (
 	"testing"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 func TestQuorumQueueFields(t *testing.T) {

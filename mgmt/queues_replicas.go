@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/mgmt/nodes"
 )
 

@@ -4,14 +4,14 @@ import (
 	"math"
 	"slices"
 
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/timeseries"
 )
 
 // waitingFields are a queue's fields for retries, delays, deduplication, groups, prepared messages and the disk.
 // All but the two counts are omitted until they have something to say, which keeps a list of 50,000 plain queues short.
-var waitingFields = omitIfQueueUnknown(slices.Concat(waitingLength(history.Delayed), waitingLength(history.Prepared), shape.Of[*queueRow]{
+var waitingFields = omitIfQueueUnknown(slices.Concat(waitingLength(timeseries.Delayed), waitingLength(timeseries.Prepared), jsonshape.Of[*queueRow]{
 	{"message_bytes_waiting", func(q *queueRow) value { return unlessZero(q.now().WaitingBytes) }},
 	{"oldest_undecided_age", func(q *queueRow) value { return unlessZero(q.now().UndecidedAge.Milliseconds()) }},
 	{"decisions_refused", func(q *queueRow) value { return unlessZero(int64(q.now().DecisionsRefused)) }},
@@ -41,9 +41,9 @@ func (q *queueRow) delayedRetry() value {
 }
 
 // waitingLength returns the fields of a number of waiting messages, and of its history.
-func waitingLength(f history.Metric) shape.Of[*queueRow] {
+func waitingLength(f timeseries.Metric) jsonshape.Of[*queueRow] {
 	key, details := f.Keys()
-	return shape.Of[*queueRow]{
+	return jsonshape.Of[*queueRow]{
 		{key, func(q *queueRow) value {
 			if q.isStream() {
 				return missing

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 // putQueue handles PUT /api/queues/{vhost}/{queue} (management-api §7.4).

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/internal/refusal"
+	"amqpd/internal/protocol/refusal"
 )
 
 // getRefusals handles GET /api/refusals.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/apitext"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
 )
 
 // This file manages quorum queue replicas through the endpoints of later RabbitMQ releases
@@ -23,7 +23,7 @@ func (c *call) quorumQueue() (*meta.Queue, error) {
 	case err != nil:
 		return nil, err
 	case q.Kind != policy.Quorum.String():
-		return nil, badRequest("queue '%s' in vhost '%s' "+apitext.NotQuorum, q.Name, q.Vhost)
+		return nil, badRequest("queue '%s' in vhost '%s' "+api.NotQuorum, q.Name, q.Vhost)
 	}
 	return q, nil
 }
@@ -175,7 +175,7 @@ func isAPIError(err error) bool {
 
 // replicaShape is a replica as GET .../status shows it. A queue has no Raft log of its own, so all log
 // positions are 0.
-var replicaShape = shape.Of[*nodes.Copy]{
+var replicaShape = jsonshape.Of[*nodes.Copy]{
 	{"Node Name", func(r *nodes.Copy) value { return str(r.Node) }},
 	{"Raft State", func(r *nodes.Copy) value { return str(raftState(r)) }},
 	{"Membership", func(r *nodes.Copy) value {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/node/memcluster"
 )
 

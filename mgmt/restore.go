@@ -9,11 +9,11 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/topology"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // This file has the steps of amqpd restore before and after its blocks, which restore_blocks.go takes. The command may lose
@@ -37,7 +37,7 @@ func getRestore(c *call) error {
 	}
 	encoded := func(v any) value {
 		text, _ := json.Marshal(v) // these types can always be encoded
-		return shape.RawJSON(text)
+		return jsonshape.RawJSON(text)
 	}
 	return c.item(obj(
 		m("links_paused", boolean(view.Restoring())),

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/internal/archive"
-	"amqpd/policy"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/broker"
+	"amqpd/internal/policy"
 )
 
 // This file takes the blocks of an archive. A block can hold a message of hundreds of megabytes, but a proxy in front of the node

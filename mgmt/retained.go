@@ -1,9 +1,9 @@
 package mgmt
 
 import (
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // The routes below /api/mqtt/retained are an amqpd extension.
@@ -54,7 +54,7 @@ func retainedObject(msg *broker.RetainedMessage, encoding string) object {
 	}
 	payload, as := payloadText(msg.Body, encoding)
 	return obj(m("topic", str(msg.Topic)), m("exchange", str(msg.Exchange)), m("routing_key", str(msg.RoutingKey)), m("expires_at", expires),
-		m("properties", shape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload_bytes", integer(msg.Size)),
+		m("properties", jsonshape.ObjectOrList(propertiesObject(&msg.Properties))), m("payload_bytes", integer(msg.Size)),
 		m("payload", str(payload)), m("payload_encoding", str(as)))
 }
 

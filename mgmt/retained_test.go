@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/archive"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 const retainedPath = "/api/mqtt/retained/%2F"

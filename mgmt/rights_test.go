@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/node/memcluster"
 )
 

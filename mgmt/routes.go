@@ -1,7 +1,7 @@
 package mgmt
 
 import (
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // route is one method of one path.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/mgmt/internal/shape"
+	"amqpd/mgmt/jsonshape"
 )
 
 // Setting is one setting of the node.
@@ -41,13 +41,13 @@ func (noSettings) Settings() []Setting { return nil }
 // Set returns ErrNoSetting.
 func (noSettings) Set(string, string) error { return ErrNoSetting }
 
-var settingShape = shape.Of[Setting]{
+var settingShape = jsonshape.Of[Setting]{
 	{"name", func(s Setting) value { return str(s.Name) }},
 	{"value", func(s Setting) value { return str(s.Value) }},
 	{"configured", func(s Setting) value { return str(s.Configured) }},
 	{"default", func(s Setting) value { return str(s.Default) }},
 	{"form", func(s Setting) value { return str(s.Form) }},
-	{"unit", func(s Setting) value { return shape.StringOrMissing(s.Unit) }},
+	{"unit", func(s Setting) value { return jsonshape.StringOrMissing(s.Unit) }},
 	{"changes", func(s Setting) value { return str(s.Changes) }},
 	{"description", func(s Setting) value { return str(s.Doc) }},
 }

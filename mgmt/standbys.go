@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"slices"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/standbyreport"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api/standbyreport"
+	"amqpd/internal/cluster/meta"
+	"amqpd/mgmt/jsonshape"
 )
 
 var standbyInputs = []input{{name: "name", kind: "string", required: true, doc: "The standby's host; the other fields are those of GET /api/standbys"}}
@@ -32,7 +32,7 @@ func (c *call) marshalled(v any) error {
 	if err != nil {
 		return err
 	}
-	return c.item(shape.JSONText(text))
+	return c.item(jsonshape.JSONText(text))
 }
 
 // putStandby handles PUT /api/standbys/{id}. A standby reports every minute, so the audit trail has only its first report.

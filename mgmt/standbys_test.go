@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/standbyreport"
+	"amqpd/internal/api/standbyreport"
+	"amqpd/internal/cluster/meta"
 )
 
 const wellStandby = `{"name":"dr1","dir":"/srv/points","interval":10000,"keep":86400000,"has_point":true,"point_age":4000,"last_queue":1000}`

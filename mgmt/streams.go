@@ -8,13 +8,13 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/apitext"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/api"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/internal/protocol"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
-	"amqpd/protocol"
 )
 
 func (q *queueRow) isStream() bool { return q.def.Kind == policy.Stream.String() }
@@ -30,7 +30,7 @@ func ofStream(get func(*broker.StreamState) value) func(*queueRow) value {
 }
 
 // streamFields are the fields of a stream in /api/queues. The offsets and times are amqpd extensions.
-var streamFields = shape.Of[*queueRow]{
+var streamFields = jsonshape.Of[*queueRow]{
 	{"segments", ofStream(func(s *broker.StreamState) value { return integer(s.Segments) })},
 	{"readers", func(q *queueRow) value {
 		return ofStream(func(s *broker.StreamState) value {
@@ -64,7 +64,7 @@ func timeOrNull(unixMillis int64) value {
 }
 
 // integers returns a map as an object, sorted by key.
-func integers[N shape.Integer](values map[string]N) (o object) {
+func integers[N jsonshape.Integer](values map[string]N) (o object) {
 	for _, key := range slices.Sorted(maps.Keys(values)) {
 		o = append(o, m(key, integer(values[key])))
 	}
@@ -75,7 +75,7 @@ func integers[N shape.Integer](values map[string]N) (o object) {
 func (c *call) stream() (*meta.Queue, error) {
 	q, err := c.queue()
 	if err == nil && q.Kind != policy.Stream.String() {
-		return nil, badRequest("queue '%s' in vhost '%s' "+apitext.NotStream, q.Name, q.Vhost)
+		return nil, badRequest("queue '%s' in vhost '%s' "+api.NotStream, q.Name, q.Vhost)
 	}
 	return q, err
 }
@@ -100,7 +100,7 @@ func onStreamLeader(handle func(*call, *broker.StreamState) error) handler {
 // lagTime is how long a response may read from disk to find out how old unread messages are.
 const lagTime = time.Second
 
-var groupShape = shape.Of[*broker.StreamGroup]{
+var groupShape = jsonshape.Of[*broker.StreamGroup]{
 	{"name", func(g *broker.StreamGroup) value { return str(g.Name) }},
 	{"offset", func(g *broker.StreamGroup) value { return ifStored(g, integer(g.Offset)) }},
 	{"lag", func(g *broker.StreamGroup) value { return ifStored(g, integer(g.Lag)) }},
@@ -108,10 +108,10 @@ var groupShape = shape.Of[*broker.StreamGroup]{
 		if g.Behind < 0 {
 			return null
 		}
-		return ifStored(g, shape.Float(float64(g.Behind.Milliseconds())/1000))
+		return ifStored(g, jsonshape.Float(float64(g.Behind.Milliseconds())/1000))
 	}},
 	{"members", func(g *broker.StreamGroup) value { return integer(g.Members) }},
-	{"active_node", func(g *broker.StreamGroup) value { return shape.StringOrNull(g.Active) }},
+	{"active_node", func(g *broker.StreamGroup) value { return jsonshape.StringOrNull(g.Active) }},
 	{"partition_index", func(g *broker.StreamGroup) value { return integer(g.Partition) }},
 }
 
@@ -251,7 +251,7 @@ func (c *call) browseStart(s *broker.StreamState, limit uint64) (start protocol.
 func streamMessageObject(msg *broker.StreamMessage, encoding string) object {
 	payload, as := payloadText(msg.Body, encoding)
 	return obj(m("offset", integer(msg.Offset)), m("timestamp", integer(msg.Time)), m("exchange", str(msg.Exchange)),
-		m("routing_key", str(msg.RoutingKey)), m("properties", shape.ObjectOrList(propertiesObject(&msg.Properties))),
+		m("routing_key", str(msg.RoutingKey)), m("properties", jsonshape.ObjectOrList(propertiesObject(&msg.Properties))),
 		m("payload", str(payload)), m("payload_bytes", integer(msg.Size)), m("payload_encoding", str(as)))
 }
 
@@ -272,7 +272,7 @@ func replicaState(get func(*broker.StreamReplica) int64) func(*streamReplica) va
 
 // streamReplicaShape has the columns of rabbitmq-streams stream_status. An offset is that of a last
 // message, or -1.
-var streamReplicaShape = shape.Of[*streamReplica]{
+var streamReplicaShape = jsonshape.Of[*streamReplica]{
 	{"role", func(r *streamReplica) value {
 		if r.Leads {
 			return str("writer")

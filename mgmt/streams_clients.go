@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
 )
 
@@ -53,8 +53,8 @@ func subscriptionClient(k *broker.StreamConsumerView) streamClient {
 }
 
 // streamClientFields returns the fields that publishers and subscriptions share.
-func streamClientFields[T any](client func(T) streamClient) shape.Of[T] {
-	return shape.Of[T]{
+func streamClientFields[T any](client func(T) streamClient) jsonshape.Of[T] {
+	return jsonshape.Of[T]{
 		{"queue", func(row T) value {
 			x := client(row)
 			return of(obj(m("name", str(x.stream)), m("vhost", str(x.vhost))))
@@ -67,7 +67,7 @@ func streamClientFields[T any](client func(T) streamClient) shape.Of[T] {
 	}
 }
 
-var streamPublisherShape = append(shape.Of[*broker.StreamPublisherView]{
+var streamPublisherShape = append(jsonshape.Of[*broker.StreamPublisherView]{
 	{"publisher_id", func(p *broker.StreamPublisherView) value { return integer(p.ID) }},
 	{"reference", func(p *broker.StreamPublisherView) value { return str(p.Name) }},
 	{"published", func(p *broker.StreamPublisherView) value { return integer(p.Published) }},
@@ -75,7 +75,7 @@ var streamPublisherShape = append(shape.Of[*broker.StreamPublisherView]{
 	{"errored", func(p *broker.StreamPublisherView) value { return integer(p.Errored) }},
 }, streamClientFields(publisherClient)...)
 
-var subscriptionShape = append(shape.Of[*broker.StreamConsumerView]{
+var subscriptionShape = append(jsonshape.Of[*broker.StreamConsumerView]{
 	{"subscription_id", func(k *broker.StreamConsumerView) value { return integer(k.Subscription) }},
 	{"credits", func(k *broker.StreamConsumerView) value { return integer(k.Credits) }},
 	{"consumed", func(k *broker.StreamConsumerView) value { return integer(k.Consumed) }},
@@ -83,7 +83,7 @@ var subscriptionShape = append(shape.Of[*broker.StreamConsumerView]{
 	{"offset_lag", func(k *broker.StreamConsumerView) value { return integer(k.Lag) }},
 	{"active", func(k *broker.StreamConsumerView) value { return boolean(k.Active) }},
 	{"activity_status", func(k *broker.StreamConsumerView) value { return str(k.Status) }},
-	{"properties", func(k *broker.StreamConsumerView) value { return shape.Table(k.Arguments) }},
+	{"properties", func(k *broker.StreamConsumerView) value { return jsonshape.Table(k.Arguments) }},
 }, streamClientFields(subscriptionClient)...)
 
 // getStreamPublishers handles the GETs of publishers below /api/stream.
@@ -97,7 +97,7 @@ func getSubscriptions(c *call) error {
 }
 
 // streamClients responds with the rows that the path selects and the caller may see.
-func streamClients[T any](c *call, s shape.Of[*T], each func(func(*T) bool), client func(*T) streamClient) error {
+func streamClients[T any](c *call, s jsonshape.Of[*T], each func(func(*T) bool), client func(*T) streamClient) error {
 	only, err := c.onlyVhost()
 	if err == nil && c.has("queue") {
 		_, err = c.queue()

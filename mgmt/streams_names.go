@@ -1,11 +1,11 @@
 package mgmt
 
 import (
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
 )
 
-var streamNameShape = shape.Of[*broker.StreamName]{
+var streamNameShape = jsonshape.Of[*broker.StreamName]{
 	{"name", func(n *broker.StreamName) value { return str(n.Name) }},
 	{"type", func(n *broker.StreamName) value {
 		if n.Producer {

@@ -5,9 +5,9 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/timeseries"
 )
 
 // superStream is one row of the list of super streams, an amqpd extension.
@@ -21,14 +21,14 @@ type partition struct {
 	keys []string
 }
 
-var partitionShape = shape.Of[*partition]{
+var partitionShape = jsonshape.Of[*partition]{
 	{"name", func(p *partition) value { return str(p.def.Name) }},
 	{"binding_keys", func(p *partition) value { return strs(p.keys) }},
 	{"leader", func(p *partition) value { return str(p.node()) }},
 	{"messages", func(p *partition) value { return integer(p.now().Messages()) }},
 }
 
-var superStreamShape = shape.Of[*superStream]{
+var superStreamShape = jsonshape.Of[*superStream]{
 	{"name", func(s *superStream) value { return str(s.name) }},
 	{"vhost", func(s *superStream) value { return str(s.vhost) }},
 	{"messages", func(s *superStream) value {
@@ -69,7 +69,7 @@ func getSuperStreams(c *call) error {
 	if err != nil {
 		return err
 	}
-	shared := c.queueContext(history.Windows{}, 0)
+	shared := c.queueContext(timeseries.Windows{}, 0)
 	var rows []*superStream
 	for _, v := range vhosts {
 		for _, s := range c.s.broker.SuperStreams(v.Name) {
@@ -86,7 +86,7 @@ func getSuperStream(c *call) error {
 	if i < 0 {
 		return notFound()
 	}
-	return single(c, superStreamShape, c.superStream(&all[i], c.queueContext(history.Windows{}, 0)))
+	return single(c, superStreamShape, c.superStream(&all[i], c.queueContext(timeseries.Windows{}, 0)))
 }
 
 // putSuperStream handles PUT /api/stream/super-streams/{vhost}/{name}.

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/protocol/stream"
+	"amqpd/internal/protocol/stream"
 	"amqpd/test/node/memcluster"
 )
 

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/mgmt/internal/findings"
-	"amqpd/mgmt/internal/timeline"
+	"amqpd/internal/auth"
+	"amqpd/mgmt/findings"
 	"amqpd/mgmt/nodes"
+	"amqpd/mgmt/timeline"
 )
 
 // Page sizes, in events.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/mgmt/internal/findings"
-	"amqpd/mgmt/internal/timeline"
+	"amqpd/mgmt/findings"
+	"amqpd/mgmt/timeline"
 )
 
 // withoutTimeline matches the versions of the releases that record no findings.

@@ -9,12 +9,12 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
 	"amqpd/exchange"
-	"amqpd/internal/topology"
-	"amqpd/policy"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/policy"
 )
 
 // The routes below /api/topology serve amqpd apply and amqpd export. They change no queue, exchange or policy: the command does

@@ -6,13 +6,13 @@ import (
 	"maps"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/importplan"
-	"amqpd/internal/terminal"
-	"amqpd/internal/topology"
-	"amqpd/mgmt/internal/preview"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/importplan"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/preview"
 )
 
 // stop is a state on the way of a plan, in which queues have other settings than before.

@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/internal/importplan"
-	"amqpd/internal/topology"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/definitions/importplan"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/policy"
 )
 
 // override is a policy that is not in the file, and that applies to some queues or exchanges in place of one of the file's.

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/topology"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/topology"
 )
 
 // storedOwnership returns the record of what a name of amqpd apply owns in a virtual host, or in the whole broker if home is "".

@@ -10,12 +10,12 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/federation"
-	"amqpd/internal/importplan"
-	"amqpd/internal/topology"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/importplan"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/links/federation"
+	"amqpd/internal/policy"
 )
 
 // planTopology handles POST /api/topology/plan. It tries the whole plan on a scratch copy of the definitions, so that an invalid

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/topology"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/topology"
 )
 
 // rehearse makes the checks that the route of each step adds to those of an import, so that a run does not stop halfway.

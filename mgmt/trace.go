@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // tracePace is the time between two polls of a trace.

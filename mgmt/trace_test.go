@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 )
 

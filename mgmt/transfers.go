@@ -5,13 +5,13 @@ import (
 	"net/http"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
 )
 
 // transferShape is the JSON form of a transfer, an amqpd extension.
-var transferShape = shape.Of[*broker.TransferView]{
+var transferShape = jsonshape.Of[*broker.TransferView]{
 	{"id", func(t *broker.TransferView) value { return str(t.ID) }},
 	{"action", func(t *broker.TransferView) value { return str(string(t.Action)) }},
 	{"vhost", func(t *broker.TransferView) value { return str(t.Vhost) }},
@@ -36,8 +36,8 @@ var transferShape = shape.Of[*broker.TransferView]{
 	{"examined", func(t *broker.TransferView) value { return integer(t.Examined) }},
 	{"moved", func(t *broker.TransferView) value { return integer(t.Moved) }},
 	{"failed", func(t *broker.TransferView) value { return integer(t.Failed) }},
-	{"rate", func(t *broker.TransferView) value { return shape.Float(t.Rate) }},
-	{"error", func(t *broker.TransferView) value { return shape.StringOrNull(t.Error) }},
+	{"rate", func(t *broker.TransferView) value { return jsonshape.Float(t.Rate) }},
+	{"error", func(t *broker.TransferView) value { return jsonshape.StringOrNull(t.Error) }},
 	{"started", func(t *broker.TransferView) value { return integer(t.Started.UnixMilli()) }},
 	{"ended", func(t *broker.TransferView) value {
 		if t.Ended.IsZero() {

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // shownTransfer is a transfer as the API shows it.

@@ -5,8 +5,8 @@ import (
 	"encoding/json"
 	"io"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // onSourceNode is onQueueNode for a handler whose body is a transfer. A transfer runs on the leader of its source queue. If that node

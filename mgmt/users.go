@@ -7,14 +7,14 @@ import (
 	"maps"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/shape"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 )
 
 // userShape is the JSON form of a user (management-api §8.10).
-var userShape = shape.Of[*meta.User]{
+var userShape = jsonshape.Of[*meta.User]{
 	{"name", func(u *meta.User) value { return str(u.Name) }},
 	{"password_hash", func(u *meta.User) value { return str(u.PasswordHash) }},
 	{"hashing_algorithm", func(u *meta.User) value { return str(u.HashingAlgorithm) }},

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/store"
 )
 

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"net/http"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
-	"amqpd/mgmt/internal/history"
-	"amqpd/mgmt/internal/shape"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/mgmt/jsonshape"
 	"amqpd/mgmt/nodes"
-	"amqpd/policy"
+	"amqpd/mgmt/timeseries"
 )
 
 // vhostRow is one row of the virtual host list.
@@ -20,11 +20,11 @@ type vhostRow struct {
 	*meta.Vhost
 	nodes  []nodes.Node
 	totals broker.Totals
-	read   history.Reader
+	read   timeseries.Reader
 }
 
 // vhostRows builds a row for each virtual host.
-func (c *call) vhostRows(w history.Windows, vhosts ...*meta.Vhost) []*vhostRow {
+func (c *call) vhostRows(w timeseries.Windows, vhosts ...*meta.Vhost) []*vhostRow {
 	all := c.all(0)
 	all.Totals() // refreshes the totals of the virtual hosts
 	members := all.Nodes()
@@ -41,13 +41,13 @@ func (c *call) vhostRows(w history.Windows, vhosts ...*meta.Vhost) []*vhostRow {
 }
 
 // vhostShape is the JSON form of a virtual host (management-api §8.8).
-var vhostShape = append(shape.Of[*vhostRow]{
+var vhostShape = append(jsonshape.Of[*vhostRow]{
 	{"name", func(v *vhostRow) value { return str(v.Name) }},
 	{"description", func(v *vhostRow) value { return str(v.Description) }},
 	{"tags", func(v *vhostRow) value { return strs(v.Tags) }},
 	{"default_queue_type", func(v *vhostRow) value { return queueType(v.DefaultQueueType) }},
 	{"metadata", func(v *vhostRow) value {
-		fields := obj(m("description", str(v.Description)), m("tags", strs(v.Tags)), m("default_queue_type", shape.StringOrMissing(v.DefaultQueueType)))
+		fields := obj(m("description", str(v.Description)), m("tags", strs(v.Tags)), m("default_queue_type", jsonshape.StringOrMissing(v.DefaultQueueType)))
 		if v.Protected {
 			fields = append(fields, m("protected_from_deletion", boolean(true)))
 		}
@@ -218,31 +218,31 @@ func startVhost(c *call) error {
 
 // vhostMetrics holds a virtual host's statistics. Each is omitted until there is something to count
 // (management-api §8.8).
-var vhostMetrics = func() (fields shape.Of[*vhostRow]) {
-	fields = shape.Of[*vhostRow]{{"message_stats", func(r *vhostRow) value {
-		return r.read.MessageStats(&r.totals.Stats, history.GroupConfirm, history.GroupDeliver)
+var vhostMetrics = func() (fields jsonshape.Of[*vhostRow]) {
+	fields = jsonshape.Of[*vhostRow]{{"message_stats", func(r *vhostRow) value {
+		return r.read.MessageStats(&r.totals.Stats, timeseries.GroupConfirm, timeseries.GroupDeliver)
 	}}}
-	for _, f := range []history.Metric{history.Messages, history.Ready, history.Unacked, history.Received, history.Sent} {
+	for _, f := range []timeseries.Metric{timeseries.Messages, timeseries.Ready, timeseries.Unacked, timeseries.Received, timeseries.Sent} {
 		key, details := f.Keys()
 		fields = append(fields,
-			shape.Field[*vhostRow]{key, func(r *vhostRow) value { return r.metric(f, (*history.Measurement).Number) }},
-			shape.Field[*vhostRow]{details, func(r *vhostRow) value { return r.metric(f, (*history.Measurement).Details) }})
+			jsonshape.Field[*vhostRow]{key, func(r *vhostRow) value { return r.metric(f, (*timeseries.Measurement).Number) }},
+			jsonshape.Field[*vhostRow]{details, func(r *vhostRow) value { return r.metric(f, (*timeseries.Measurement).Details) }})
 	}
 	return fields
 }()
 
 // metric measures one metric and formats it with show.
-func (r *vhostRow) metric(f history.Metric, show func(*history.Measurement) value) value {
+func (r *vhostRow) metric(f timeseries.Metric, show func(*timeseries.Measurement) value) value {
 	t := &r.totals
 	w, now, counted := r.read.Lengths, t.Messages(), t.Queues > 0 || t.Stats.Any()
 	switch f {
-	case history.Ready:
+	case timeseries.Ready:
 		now = t.Ready
-	case history.Unacked:
+	case timeseries.Unacked:
 		now = t.Unacked
-	case history.Received:
+	case timeseries.Received:
 		w, now, counted = r.read.Data, int64(t.Received), t.Received+t.Sent > 0
-	case history.Sent:
+	case timeseries.Sent:
 		w, now, counted = r.read.Data, int64(t.Sent), t.Received+t.Sent > 0
 	}
 	if !counted && (w == nil || !r.read.HasHistory(f)) {

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"amqpd/mgmt/internal/findings"
+	"amqpd/mgmt/findings"
 	"amqpd/mgmt/nodes"
 )
 

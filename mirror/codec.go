@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
+	"amqpd/internal/stream"
 	"amqpd/store"
-	"amqpd/stream"
 )
 
 // Want is a mirror's request to follow the leader of a queue. It lists the entries that the mirror

@@ -6,8 +6,8 @@ import (
 	"reflect"
 	"testing"
 
+	"amqpd/internal/stream"
 	"amqpd/store"
-	"amqpd/stream"
 )
 
 func set(rs ...store.Range) (s Numbers) {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/queue"
 	"amqpd/store"
 )

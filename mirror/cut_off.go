@@ -1,6 +1,6 @@
 package mirror
 
-import "amqpd/cluster/meta"
+import "amqpd/internal/cluster/meta"
 
 // The controller replaces only a leader that it has lost contact with. One that reaches the controller, but too few
 // of its mirrors, would confirm nothing for as long as that lasts. So it hands over to one of them.

@@ -19,7 +19,7 @@
 //
 // # Terms
 //
-//   - A queue's leader serves it, and its mirrors follow the leader. The controller (cluster/meta)
+//   - A queue's leader serves it, and its mirrors follow the leader. The controller (internal/cluster/meta)
 //     decides the leader, the epoch and the in-sync set.
 //   - A [Leader] is the replication state kept next to the queue on its leader: each mirror's
 //     progress, the callers waiting for it, and the delivery horizon.
@@ -52,7 +52,7 @@
 //	l.Apply(now, queueEffects)                             // may deliver: repeat until there
 //	                                                       // are no more effects
 //
-// The simulated node in sim_node_test.go shows everything that a broker must do. Package link provides
+// The simulated node in sim_node_test.go shows everything that a broker must do. Package transport provides
 // the connections between real nodes.
 //
 // # Out of scope

@@ -1,6 +1,6 @@
 package mirror
 
-import "amqpd/cluster/meta"
+import "amqpd/internal/cluster/meta"
 
 // Waiter is an opaque value that identifies a caller waiting for replication.
 type Waiter any

@@ -1,6 +1,6 @@
 package mirror
 
-import "amqpd/cluster/meta"
+import "amqpd/internal/cluster/meta"
 
 // The controller decides the in-sync set and the leader. A leader proposes removing a mirror that is
 // much slower than the others (slow.go), and adding a mirror that has caught up. From the moment a

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -3,8 +3,8 @@ package mirror
 import (
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 	"amqpd/store"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 	"amqpd/store"
 )
 

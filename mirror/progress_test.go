@@ -3,9 +3,9 @@ package mirror
 import (
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
-	"amqpd/stream"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/internal/stream"
 )
 
 // largeChunks is a log whose records have ten messages in 1 MiB.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

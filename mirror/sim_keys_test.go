@@ -5,7 +5,7 @@ import (
 	"math"
 	"slices"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"amqpd/internal/stream"
 	"amqpd/store"
-	"amqpd/stream"
 )
 
 // logRecord is a chunk with one message. The named producer's messages count up from 1, and the forwarded
@@ -18,7 +18,7 @@ const forwarded = 1 << 32
 // memLog is a StreamLog on a streamNode's simulated disk. It remembers the records that retention has
 // deleted, for the checks and in place of a segment's head.
 type memLog struct {
-	StreamLog // the methods that only package link calls
+	StreamLog // the methods that only package transport calls
 
 	node             *streamNode
 	number           uint64

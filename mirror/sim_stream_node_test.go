@@ -5,14 +5,14 @@ import (
 	"errors"
 	"slices"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+	"amqpd/internal/stream"
 	"amqpd/queue"
 	"amqpd/store"
-	"amqpd/stream"
 )
 
-// streamNode does for one stream what the broker and package link do.
+// streamNode does for one stream what the broker and package transport do.
 type streamNode struct {
 	Log // the methods that only queues call
 

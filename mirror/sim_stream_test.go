@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // streamSim replicates one stream with the real controller, Leader, Copy and codec, through crashes, power

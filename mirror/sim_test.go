@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -3,7 +3,7 @@ package mirror
 import (
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // A confirm takes as long as the slowest awaited replica, so the leader does without one that is much

@@ -4,7 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/store"
 )
 

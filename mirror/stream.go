@@ -3,10 +3,10 @@ package mirror
 import (
 	"fmt"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/stream"
 	"amqpd/queue"
 	"amqpd/store"
-	"amqpd/stream"
 )
 
 // A stream's replicas are logs that agree up to some position (docs/internals/replication.md §14). The leader finds

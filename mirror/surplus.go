@@ -1,7 +1,7 @@
 package mirror
 
 import (
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/queue"
 	"amqpd/store"
 )

@@ -3,7 +3,7 @@ package queue
 import (
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

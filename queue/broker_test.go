@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"amqpd/internal/testseed"
-	"amqpd/policy"
+	"amqpd/internal/plumbing/testseed"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -1,6 +1,6 @@
 package queue
 
-import "amqpd/internal/linked"
+import "amqpd/internal/plumbing/linkedlist"
 
 // Gate reports whether a consumer's channel and connection can take another delivery. It represents
 // the channel-wide prefetch limit and the free space in the connection's output buffer.
@@ -42,7 +42,7 @@ type Consumer struct {
 	// Watches asks for a Report whenever it becomes the single active consumer, or goes on standby.
 	Watches bool
 
-	link       linked.Link[*Consumer] // in Queue.consumers
+	link       linkedlist.Link[*Consumer] // in Queue.consumers
 	state      consumerState
 	asking     bool     // it is in the list Queue.asking
 	told       Activity // by the last such Report

@@ -3,7 +3,7 @@ package queue
 import (
 	"math"
 
-	"amqpd/schedule"
+	"amqpd/queue/schedule"
 )
 
 // DelayAll makes this the queue of a delayed exchange. It never delivers. Each message waits until it is Due,

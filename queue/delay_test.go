@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

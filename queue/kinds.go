@@ -1,6 +1,6 @@
 package queue
 
-import "amqpd/policy"
+import "amqpd/internal/policy"
 
 // kind describes how a queue type behaves. The code checks these fields and never the type's name.
 type kind struct {

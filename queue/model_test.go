@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -1,7 +1,7 @@
 package queue
 
 import (
-	"amqpd/schedule"
+	"amqpd/queue/schedule"
 	"amqpd/store"
 )
 

@@ -3,8 +3,8 @@ package queue
 import (
 	"errors"
 
-	"amqpd/internal/linked"
-	"amqpd/policy"
+	"amqpd/internal/plumbing/linkedlist"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 
@@ -74,12 +74,12 @@ type Queue struct {
 	deadLetters     int    // number of dead-lettered entries; see KeepLetters
 	deadLetterBytes int64  // their total body size
 
-	rotation  rotation               // decides which consumer is served next
-	consumers linked.List[*Consumer] // all consumers, oldest first
-	exclusive *Consumer              // the exclusive consumer, or nil
-	active    *Consumer              // the single active consumer, or nil
-	asking    *Consumer              // first of the consumers that wait for a Report, or nil
-	idleSince int64                  // time of last use, for x-expires; 0 if unknown
+	rotation  rotation                   // decides which consumer is served next
+	consumers linkedlist.List[*Consumer] // all consumers, oldest first
+	exclusive *Consumer                  // the exclusive consumer, or nil
+	active    *Consumer                  // the single active consumer, or nil
+	asking    *Consumer                  // first of the consumers that wait for a Report, or nil
+	idleSince int64                      // time of last use, for x-expires; 0 if unknown
 
 	counts Counts
 }

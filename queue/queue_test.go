@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

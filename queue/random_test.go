@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"amqpd/internal/seqset"
+	"amqpd/internal/plumbing/seqset"
 	"amqpd/store"
 )
 

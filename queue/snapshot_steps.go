@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/bits"
 
-	"amqpd/internal/seqset"
+	"amqpd/internal/plumbing/seqset"
 	"amqpd/store"
 )
 

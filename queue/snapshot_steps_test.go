@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/internal/seqset"
-	"amqpd/policy"
+	"amqpd/internal/plumbing/seqset"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

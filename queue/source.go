@@ -3,7 +3,7 @@ package queue
 import (
 	"slices"
 
-	"amqpd/schedule"
+	"amqpd/queue/schedule"
 	"amqpd/store"
 )
 

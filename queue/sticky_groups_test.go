@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

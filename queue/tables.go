@@ -1,8 +1,8 @@
 package queue
 
 import (
-	"amqpd/policy"
-	"amqpd/schedule"
+	"amqpd/internal/policy"
+	"amqpd/queue/schedule"
 	"amqpd/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

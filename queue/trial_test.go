@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/store"
 )
 

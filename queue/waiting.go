@@ -3,7 +3,7 @@ package queue
 import (
 	"math"
 
-	"amqpd/schedule"
+	"amqpd/queue/schedule"
 	"amqpd/store"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/ctl"
+	"amqpd/internal/cli/ctl"
 )
 
 // configured is a real node, started from a directory of RabbitMQ's files.

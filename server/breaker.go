@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
 )
 
 // sockets is a kind of connection through which a node can promise that something is stored.

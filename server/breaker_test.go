@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // failingDisk returns a file system, and a function after which no write or sync succeeds on it. They fail

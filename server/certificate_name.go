@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/config"
-	"amqpd/internal/nodeclient"
 )
 
 // peerSettingTimeout limits how long a member waits for the others' settings.

@@ -3,9 +3,9 @@ package server
 import (
 	"log/slog"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // resetDefaultUser applies default-user-reset. An existing user keeps its tags and permissions.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"amqpd/internal/config"
+	"amqpd/internal/config/exitcode"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
 )
 
 // Limits on fetching definitions over HTTPS.

@@ -10,10 +10,10 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/disk"
+	"amqpd/internal/broker"
 	"amqpd/internal/config"
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/plumbing/disk"
 )
 
 // joinFile is the file in the data directory that holds the host:port given to join_cluster. The node

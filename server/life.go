@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"amqpd/audit"
-	"amqpd/disk"
+	"amqpd/internal/api/audit"
+	"amqpd/internal/plumbing/disk"
 	"amqpd/store"
 )
 

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/internal/limit"
-	"amqpd/internal/pki"
-	"amqpd/internal/tick"
+	"amqpd/internal/api/limituse"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/plumbing/tick"
 )
 
 const (
@@ -22,31 +22,31 @@ const (
 // hostLimits holds the limits and dates that the broker does not know. The zero value is ready.
 type hostLimits struct {
 	mu        sync.Mutex
-	expiries  []limit.Use                 // guarded by mu
-	listeners map[*atomic.Int64]limit.Use // guarded by mu; by their counts of connections
+	expiries  []limituse.Use                 // guarded by mu
+	listeners map[*atomic.Int64]limituse.Use // guarded by mu; by their counts of connections
 }
 
 // list is for broker.Broker.ReportLimits.
-func (h *hostLimits) list() (uses []limit.Use) {
+func (h *hostLimits) list() (uses []limituse.Use) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for open, u := range h.listeners {
 		u.Used = min(open.Load(), u.Max) // a connection counts while it is refused
 		uses = append(uses, u)
 	}
-	slices.SortFunc(uses, func(a, b limit.Use) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(uses, func(a, b limituse.Use) int { return cmp.Compare(a.Name, b.Name) })
 	return append(uses, h.expiries...)
 }
 
 // addListener lists a listener's limit until removeListener, and returns the counter of its connections.
-func (h *hostLimits) addListener(key limit.Key, most int) *atomic.Int64 {
+func (h *hostLimits) addListener(key limituse.Key, most int) *atomic.Int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.listeners == nil {
-		h.listeners = map[*atomic.Int64]limit.Use{}
+		h.listeners = map[*atomic.Int64]limituse.Use{}
 	}
 	open := new(atomic.Int64)
-	h.listeners[open] = limit.Use{Key: key, Unit: "connections", Max: int64(most)}
+	h.listeners[open] = limituse.Use{Key: key, Unit: "connections", Max: int64(most)}
 	return open
 }
 
@@ -56,7 +56,7 @@ func (h *hostLimits) removeListener(open *atomic.Int64) {
 	delete(h.listeners, open)
 }
 
-func (h *hostLimits) setExpiries(uses []limit.Use) {
+func (h *hostLimits) setExpiries(uses []limituse.Use) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.expiries = uses
@@ -86,25 +86,25 @@ func (p *process) watchExpiries(ctx context.Context, node string, clients []*pki
 }
 
 // expiryUses returns the first date of each file. Listeners often share their files.
-func expiryUses(node string, all []pki.Expiry) (uses []limit.Use) {
+func expiryUses(node string, all []pki.Expiry) (uses []limituse.Use) {
 	slices.SortStableFunc(all, func(a, b pki.Expiry) int { return a.Until.Compare(b.Until) })
 	for _, e := range all {
-		key := limit.Key{Limit: e.Option, Scope: limit.File, Name: e.File, Node: node}
-		uses = append(uses, limit.Use{Key: key, Unit: e.What, ValidFrom: e.From.UnixMilli(), ExpiresAt: e.Until.UnixMilli()})
+		key := limituse.Key{Limit: e.Option, Scope: limituse.File, Name: e.File, Node: node}
+		uses = append(uses, limituse.Use{Key: key, Unit: e.What, ValidFrom: e.From.UnixMilli(), ExpiresAt: e.Until.UnixMilli()})
 	}
-	return limit.Merge(uses)
+	return limituse.Merge(uses)
 }
 
 // expiryWarnings holds when each warning was last logged.
 type expiryWarnings map[expiryWarning]time.Time
 
 type expiryWarning struct {
-	limit.Key
+	limituse.Key
 	text string
 }
 
 // renew logs the warnings that are due, and returns those that still apply.
-func (w expiryWarnings) renew(log *slog.Logger, uses []limit.Use, now time.Time) expiryWarnings {
+func (w expiryWarnings) renew(log *slog.Logger, uses []limituse.Use, now time.Time) expiryWarnings {
 	next := expiryWarnings{}
 	for _, u := range uses {
 		if !u.ExpiresSoon(now.UnixMilli()) {

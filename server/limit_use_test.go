@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/limit"
-	"amqpd/internal/pki"
+	"amqpd/internal/api/limituse"
+	"amqpd/internal/plumbing/pki"
 )
 
 func TestExpiries_FollowTheNewestRevocationList(t *testing.T) {
@@ -34,7 +34,7 @@ func TestExpiries_AreLoggedDaily(t *testing.T) {
 	var out strings.Builder
 	var warned expiryWarnings
 	start := time.Now()
-	uses := []limit.Use{{Unit: "certificate", ValidFrom: start.UnixMilli(), ExpiresAt: start.Add(300 * time.Hour).UnixMilli()}}
+	uses := []limituse.Use{{Unit: "certificate", ValidFrom: start.UnixMilli(), ExpiresAt: start.Add(300 * time.Hour).UnixMilli()}}
 	for hour := range 301 {
 		warned = warned.renew(slog.New(slog.NewTextHandler(&out, nil)), uses, start.Add(time.Duration(hour)*time.Hour))
 	}

@@ -10,12 +10,12 @@ import (
 	"sync"
 	"syscall"
 
-	"amqpd/internal/admission"
 	"amqpd/internal/config"
+	"amqpd/internal/config/exitcode"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/refusal"
-	"amqpd/internal/socket"
+	"amqpd/internal/plumbing/admission"
+	"amqpd/internal/plumbing/socket"
+	"amqpd/internal/protocol/refusal"
 	"amqpd/server/internal/proxy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"amqpd/internal/limit"
+	"amqpd/internal/api/limituse"
 )
 
 // limitedListener accepts a connection only while fewer than its limit are open. Further clients wait in the kernel's
@@ -21,7 +21,7 @@ type limitedListener struct {
 
 // limitListener limits the connections of l, and lists the limit under the name of its setting until l is closed.
 func (p *process) limitListener(l *net.TCPListener, setting, node string, most int) net.Listener {
-	key := limit.Key{Limit: setting, Scope: limit.Listener, Name: l.Addr().String(), Node: node}
+	key := limituse.Key{Limit: setting, Scope: limituse.Listener, Name: l.Addr().String(), Node: node}
 	limited := &limitedListener{TCPListener: l, places: make(chan struct{}, most), open: p.limits.addListener(key, most), closed: make(chan struct{})}
 	limited.end = sync.OnceFunc(func() {
 		close(limited.closed)

@@ -6,10 +6,10 @@ import (
 	"net"
 	"strings"
 
+	"amqpd/internal/api/limituse"
 	"amqpd/internal/config"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/limit"
-	"amqpd/protocol"
+	"amqpd/internal/protocol"
 )
 
 // pluginKinds returns the listeners of all config.ProtocolPlugins, ready to be served.
@@ -32,7 +32,7 @@ func (p *process) pluginKinds(c *config.Config) (kinds []listenerKind) {
 func (p *process) servePlugin(c *config.Config, l config.PluginListener, open net.Listener) error {
 	setting, most := c.ConnectionLimit(l)
 	if most > 0 {
-		l.Open = p.limits.addListener(limit.Key{Limit: setting, Scope: limit.Listener, Name: open.Addr().String(), Node: c.NodeName}, most)
+		l.Open = p.limits.addListener(limituse.Key{Limit: setting, Scope: limituse.Listener, Name: open.Addr().String(), Node: c.NodeName}, most)
 		defer p.limits.removeListener(l.Open)
 	}
 	return p.node.ServeProtocol(open, c.Served(l, p.node.Definitions))

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/protocol"
+	"amqpd/internal/protocol"
 )
 
 // stompLogin sends a PROXY header and CONNECT, and returns the reply.

@@ -11,11 +11,11 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/disk"
+	"amqpd/internal/broker"
 	"amqpd/internal/config"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/logfile"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/logfile"
 )
 
 // logs holds a node's log and audit log.

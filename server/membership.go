@@ -11,9 +11,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"amqpd/cluster"
+	"amqpd/internal/cluster"
 	"amqpd/internal/config"
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
 	"amqpd/mgmt"
 )
 

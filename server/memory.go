@@ -5,8 +5,8 @@ import (
 	"runtime/debug"
 	"time"
 
-	"amqpd/internal/budget"
 	"amqpd/internal/config"
+	"amqpd/internal/plumbing/budget"
 )
 
 // memoryBudget returns the memory limit in bytes, or 0 for none. A node that owns its process also

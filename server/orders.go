@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster"
+	"amqpd/internal/api/controlsocket"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
 	"amqpd/internal/config"
+	"amqpd/internal/config/exitcode"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/controlsocket"
-	"amqpd/internal/exitcode"
 	"amqpd/server/internal/control"
 )
 

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"amqpd/internal/api/controlsocket"
 	"amqpd/internal/config"
-	"amqpd/internal/controlsocket"
 	"amqpd/server/internal/control"
 )
 

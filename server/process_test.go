@@ -22,12 +22,12 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/config"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/refusal"
-	"amqpd/protocol"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/refusal"
 )
 
 // fakeNode is a node that greets each client with "hello" and can be made to

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/internal/config"
 )
 

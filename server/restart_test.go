@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/ctl"
+	"amqpd/internal/cli/ctl"
 )
 
 // In these tests, each subtest is one run of the same node.

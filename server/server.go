@@ -8,8 +8,8 @@ import (
 	"net/http"
 	"os"
 
-	"amqpd/disk"
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Options configure a node. The zero value is a guest on free ports and a temporary directory.

@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/ctl"
+	"amqpd/internal/cli/ctl"
 )
 
 func startGuest(t *testing.T, o Options) *Server {

@@ -5,7 +5,7 @@ import (
 	"net"
 	"time"
 
-	"amqpd/internal/logfile"
+	"amqpd/internal/plumbing/logfile"
 )
 
 // supervisor reports the node's state to systemd, if systemd started the node with Type=notify.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"amqpd/internal/config"
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
 	"amqpd/mgmt/metrics"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/youmark/pkcs8"
 
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
 )
 
 // intermediate returns an intermediate CA signed by a.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"amqpd/internal/config"
-	"amqpd/internal/pki"
-	"amqpd/internal/tick"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/plumbing/tick"
 )
 
 // certificatePoll is the time between two readings of the certificates' files.

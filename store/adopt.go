@@ -1,6 +1,6 @@
 package store
 
-import "amqpd/internal/block"
+import "amqpd/internal/plumbing/block"
 
 // A large message is received into a block. The store makes that block a chunk, by writing the message's head in
 // front of the body. It copies the message as usual if the block is nil or cannot be claimed.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"amqpd/internal/block"
+	"amqpd/internal/plumbing/block"
 )
 
 // received returns a block with the body of message i.

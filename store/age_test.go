@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // agedStore gives a store a long history on tiny segments, and remembers what the queues hold.

@@ -3,7 +3,7 @@ package store
 import (
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // benchStore opens a store on an in-memory disk, so that benchmarks measure the code and not the disk.

@@ -6,7 +6,7 @@ import (
 	"io"
 	"path/filepath"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 const (

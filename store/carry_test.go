@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // runCompactor runs n rounds of the compactor synchronously.

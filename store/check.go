@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"amqpd/disk"
-	"amqpd/store/internal/permuted"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/store/permuted"
 )
 
 // Check verifies the data directory of a stopped node. It prints one line to w for each problem, then

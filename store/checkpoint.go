@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"amqpd/disk"
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/varint"
 )
 
 // checkpoint is the content of the root file: the segment at which replay starts, the runs that hold

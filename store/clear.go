@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // clearName is the marker file of a Clear in progress. It lists the additional subdirectories to

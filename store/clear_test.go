@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // After a crash at any point in Clear, the next start finds either all of the old data or none.

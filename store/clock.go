@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // clockName is the file that says which clock the times in a data directory refer to. The store does not interpret it.

@@ -5,7 +5,7 @@ import (
 	"syscall"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 func TestClock_SurvivesAKillAndFailedReads(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/fair"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/fair"
 )
 
 const (

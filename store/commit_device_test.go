@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // device is a store on a simulated disk, with counts of what its first segment would cost a real one.

@@ -5,7 +5,7 @@ import (
 	"io"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // checkNameAfterPause is checkName before a commit, so that an idle node writes nothing more into a file that was

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // TestDurableMeansSynced checks, inside the Durable callback from which confirms are sent, that

@@ -3,7 +3,7 @@ package store
 import (
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 func TestNotify(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/internal/budget"
+	"amqpd/internal/plumbing/budget"
 )
 
 const (

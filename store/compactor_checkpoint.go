@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // This file decides when the compactor writes a checkpoint and what the checkpoint contains.

@@ -7,7 +7,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 const (

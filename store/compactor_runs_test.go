@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // writeManyRuns makes a run for each of n calls of publish, carries most messages, and closes the store without a merge.

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // crashOptions returns the options for a store on fsys.

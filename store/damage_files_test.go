@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/race"
 )
 
 // These tests damage real files, one case for each row of the table in docs/reference/storage.md.

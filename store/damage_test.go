@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // damagedDisk is a store's disk after some work, with or without a clean stop, together with its

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"sync"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // Change is a change to one key of the definitions. A nil Value deletes the key.

@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"amqpd/disk"
-	"amqpd/kv"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/kv"
 )
 
 // readBolt reads the definitions.db of format 1, a bbolt file that had a block file as its copy. It

@@ -5,7 +5,7 @@ import (
 	"container/heap"
 	"fmt"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // runReader reads definitions in key order, from a run or from a list in memory.

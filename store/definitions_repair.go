@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/disk"
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/varint"
 )
 
 // newDefinitions rebuilds one or both damaged definitions files.

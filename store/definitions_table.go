@@ -9,8 +9,8 @@ import (
 	"math"
 	"path/filepath"
 
-	"amqpd/disk"
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/varint"
 )
 
 // The definitions table is stored in two files with the same pairs. The log does not keep folded

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // pairsOf reads a directory's definitions table the way Open does.

@@ -1,6 +1,6 @@
 package store
 
-import "amqpd/disk"
+import "amqpd/internal/plumbing/disk"
 
 // These names have moved to package disk. The aliases keep programs written for earlier releases
 // compiling.

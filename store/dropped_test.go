@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 func (a *agedStore) wantTombstone(queue uint64, want bool) {

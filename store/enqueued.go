@@ -3,8 +3,8 @@ package store
 import (
 	"encoding/binary"
 
-	"amqpd/internal/budget"
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/budget"
+	"amqpd/internal/plumbing/varint"
 )
 
 // Until its segment is indexed, an enqueue record is the only record of its entries on the disk, and one damaged bit in

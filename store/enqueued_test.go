@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Damage to a segment that is not indexed yet loses only the messages whose own bytes it hits, if the store stops cleanly.

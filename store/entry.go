@@ -3,7 +3,7 @@ package store
 import (
 	"encoding/binary"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // Entry is one durable message in a queue, or a note. A note has no message, and its Pos is 0. It records

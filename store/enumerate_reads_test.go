@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // These tests enumerate read faults, as enumerate_test.go does with crashes and failed writes.

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // Crash enumeration

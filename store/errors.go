@@ -3,7 +3,7 @@ package store
 import (
 	"errors"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Lost reports whether an error from Reader.Read means that the message is permanently lost, because

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // long reports whether to check every case ("make enumerate") rather than a sample.

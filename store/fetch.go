@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/store/internal/permuted"
+	"amqpd/store/permuted"
 )
 
 const (

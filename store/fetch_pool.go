@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"amqpd/disk"
-	"amqpd/internal/budget"
+	"amqpd/internal/plumbing/budget"
+	"amqpd/internal/plumbing/disk"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 const (

@@ -1,6 +1,6 @@
 package store
 
-import "amqpd/internal/rollback"
+import "amqpd/internal/plumbing/rollback"
 
 // Finalized reports whether the directory was created by this version, or Finalize has been called for it. Otherwise it is
 // as the previous release, or a node that holds its upgrade, has left it.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // This file documents every on-disk layout. All numbers are little endian. "varint" is the base-128

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // entryMax is the maximum encoded size of an entry.

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // mix alternates messages that stay with messages that pass.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 var update = flag.Bool("update", false, "write the data directory of the current format to testdata")

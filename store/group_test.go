@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // TestGroupsAreAtomic truncates the log at every byte of three transactions. Each moves a message and,

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // failureRecorder is a testing.TB that records failures instead of failing the test.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // index tracks, for each queue, which sequence numbers are used, which are settled, and how far

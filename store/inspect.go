@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Inspect is Check or, with repair, Repair, extended to the files in StreamsDir, which the store cannot

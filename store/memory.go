@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"sync/atomic"
 
-	"amqpd/internal/block"
+	"amqpd/internal/plumbing/block"
 )
 
 // chunkSize is the default size of a chunk. A larger message gets its own chunk.

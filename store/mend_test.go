@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // A repaired message is readable immediately, after a restart, and after its sparse segment has been

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // moves maps the carried or repaired messages of one segment to their current locations. It is

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 func formatOf(t testing.TB, s *Store) int {

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/disk"
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/rollback"
 )
 
 // TestOpenRefuses covers user mistakes and the error messages that explain how to fix them.

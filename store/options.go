@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"os"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // SyncMode determines when appended bytes count as durable.

@@ -3,7 +3,7 @@ package store
 import (
 	"errors"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // A record may refer to data outside the log, as those of a busy stream do. The committer makes that data durable

@@ -1,6 +1,6 @@
 package store
 
-import "amqpd/disk"
+import "amqpd/internal/plumbing/disk"
 
 // pressure says how short disk space is.
 type pressure uint32

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // TestBacklogMovesOnAFullDisk does what dead-lettering does: it appends each message of a backlog again when Claim

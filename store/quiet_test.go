@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // TestQuietLogFreesSpace consumes all but one message of a multi-segment log and lets the log go

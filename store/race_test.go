@@ -3,7 +3,7 @@ package store
 import (
 	"testing"
 
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/race"
 )
 
 // skipUnderRace skips a test that gains nothing from the race detector.

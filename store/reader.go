@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/store/internal/permuted"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/store/permuted"
 )
 
 // Reader reads messages. It keeps a hold on the chunk it last read from, whether that is part of the

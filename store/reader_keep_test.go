@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"amqpd/disk"
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/testseed"
 )
 
 func TestReader_KeptMessagesNeedNoDisk(t *testing.T) {

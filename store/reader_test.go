@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // TestReadsWhileAppendingAndEvicting publishes and reads messages concurrently, from memory and from

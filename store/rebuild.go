@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/disk"
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/varint"
 )
 
 // Recovery without a checkpoint

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 func logDir(dir string) string { return filepath.Join(dir, logDirName) }

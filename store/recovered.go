@@ -10,7 +10,7 @@ import (
 	"sort"
 	"sync"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // recovered tracks the queues that Open found until the caller claims them. Their entries stay in the

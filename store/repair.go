@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // repairedName is a marker file that says that Repair found damage, which Open can no longer detect.

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"path/filepath"
 
-	"amqpd/store/internal/permuted"
+	"amqpd/store/permuted"
 )
 
 // unsort repairs a sorted segment by replacing it with a plain one, in which the damaged ranges are blank. In place,

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // replaySegment applies the records of one segment to the index and finds the segment's end.

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // Whatever the sizes of the messages, those that get room are written, and so is a settlement behind them.

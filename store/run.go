@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sort"
 
-	"amqpd/disk"
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/varint"
 )
 
 // run is an immutable file of the entries that were enqueued in a range of segments and were live when

@@ -6,7 +6,7 @@ import (
 	"io"
 	"io/fs"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Once a segment has been carried, a run is the only record of its entries. So each run has a copy, which is made after

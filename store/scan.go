@@ -8,8 +8,8 @@ import (
 	"hash/crc32"
 	"io"
 
-	"amqpd/disk"
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/rollback"
 )
 
 // scanBuffer is a scanner's usual read size.

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // segment is one part of the log and the state of its file. Positions refer to segments by number, so

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"amqpd/disk"
-	"amqpd/store/internal/permuted"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/store/permuted"
 )
 
 // openSegment opens the file of a segment. A sorted one reads as it did before it was sorted.

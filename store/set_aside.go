@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Setting data aside

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // setAsideBytes returns the contents of DamagedDir.

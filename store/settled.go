@@ -5,7 +5,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // settledSet is the set of a queue's settled sequence numbers: all numbers below floor, plus those in

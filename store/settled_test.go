@@ -5,7 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // TestSettledSetIsASet compares a settledSet, and its encoded round trip, with a map.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/store/internal/permuted"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/store/permuted"
 )
 
 // Sorting

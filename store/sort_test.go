@@ -14,8 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // backlog is a set of lanes that were filled side by side. A message is body(Seq, Size).

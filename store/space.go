@@ -8,7 +8,7 @@ import (
 	"slices"
 	"syscall"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Handling a full disk

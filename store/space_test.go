@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // fillUp publishes until the store is full, checking before each message.

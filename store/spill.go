@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Spilling

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 const (

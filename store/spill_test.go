@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/race"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/race"
 )
 
 // spilling opens a store with a small memory budget for transient messages.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // TestStatsAddUp checks the counters against each other after some work and a crash.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Store is an open data directory. All methods are safe for concurrent use.

@@ -3,7 +3,7 @@ package store
 import (
 	"time"
 
-	"amqpd/internal/budget"
+	"amqpd/internal/plumbing/budget"
 )
 
 // throttleSize is the number of unwritten bytes at which Throttle blocks. The limit is lower with little

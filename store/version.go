@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"amqpd/disk"
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/rollback"
 )
 
 // formats lists every version of the data directory, oldest first. A directory's FORMAT file names its

@@ -4,7 +4,7 @@ import (
 	"iter"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Upcoming yields the positions and body sizes of messages, in the order in which they will be read.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // drainWindow reads entries as a queue does. A message is body(Seq, About), whatever its Size says.

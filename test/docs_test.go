@@ -12,7 +12,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"amqpd/internal/manual"
+	"amqpd/web/manual"
 )
 
 // rabbitDocs is the directory of the pages that describe RabbitMQ's behaviour. Comments and tests
@@ -299,7 +299,7 @@ func TestDocs_VersionsAgree(t *testing.T) {
 	version, _, _ := strings.Cut(entries, "\n")
 	for path, want := range map[string]string{
 		"cmd/amqpd/version.go":       `version = "` + version + `"`,
-		"broker/options.go":          `Version = "` + version + `"`,
+		"internal/broker/options.go": `Version = "` + version + `"`,
 		"README.md":                  "version " + version,
 		"docs/reference/releases.md": "| " + version + " |",
 	} {

@@ -107,7 +107,7 @@ func writeProject(t *testing.T, files map[string]string) string {
 func buildCollector(t *testing.T) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), "licences")
-	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", program, "./internal/licences")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", program, "./packaging/licences")
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

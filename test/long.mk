@@ -19,7 +19,7 @@ long.crash = CRASH_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/storage/crash
 # Power cuts of a whole broker under load, with ROUNDS seeds.
 long.powercut = POWERCUT_ROUNDS=$(ROUNDS) $(RUN) 4h ./test/storage/powercut
 # Power cuts and I/O errors at every disk operation of the store, with more seeds and disk images.
-long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store ./stream
+long.enumerate = AMQPD_LONG=1 $(RUN) 2h -run 'Enumerated|EveryOperation' ./store ./internal/stream
 # The store's files and tables stay small over thousands of checkpoints, under four shapes of load.
 long.store-age = AMQPD_LONG=1 $(RUN) 30m -run TestAgeing ./store
 # A backlog is dead-lettered on a simulated full disk, with 4,000 seeds.
@@ -50,7 +50,7 @@ long.mirror-faults = MIRROR_FAULTS=$(or $(FAULTS),200) MIRROR_STALL_MS=$(or $(ST
 # Kills, stops and partitions three nodes under load for SPAN seconds. Needs root.
 long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./test/cluster/membership
 # Six and nine nodes in three zones lose each zone in turn, and 100,000 queues are placed. Needs root.
-long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./cluster/meta ./test/cluster/membership
+long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./internal/cluster/meta ./test/cluster/membership
 # NODES nodes that start at the same moment must form one cluster.
 long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster/membership
 # Only the tests of `make test-rest` in which a cluster has nodes of this build and of a release.
@@ -110,13 +110,13 @@ long.standby = AMQPD_LONG=1 $(RUN) 15m -run 'Figures/$(ONLY)' ./test/perf/standb
 # 10,000 streams, and one of 20 GB: memory, the start after kill -9, a seek by time and a replay.
 long.streams = STREAMS_COUNT=10000 STREAMS_SECONDS=150 STREAM_MB=20000 $(RUN) 1h -run Stream ./test/storage/backlog
 # Millions of delayed and expiring messages: memory, accuracy, restart.
-long.delayed = AMQPD_LONG=1 $(RUN) 30m -run 'ByTheMillion|ExpireAtOnce|ExpireOneByOne' ./broker
+long.delayed = AMQPD_LONG=1 $(RUN) 30m -run 'ByTheMillion|ExpireAtOnce|ExpireOneByOne' ./internal/broker
 # MESSAGES delayed messages and remembered keys, then the rates with deduplication and with groups.
 long.waiting = go test -run '^$$' -bench Memory -benchtime 1x ./queue && \
 	WAITING_COUNT=$(MESSAGES) $(RUN) 1h -run 'Waiting_(Delayed|Remembered)' ./test/storage/backlog && \
 	WAITING_COUNT=1000000 RATES_PAIRS=9 $(RUN) 1h -run Waiting_Rates ./test/storage/backlog
 # Eight days of charts for 10,000 queues, of which 1,000 are busy, on a fake clock: disk, memory and the time to read a chart.
-long.history = AMQPD_LONG=1 $(RUN) 30m -run Week_Figures ./mgmt/internal/history
+long.history = AMQPD_LONG=1 $(RUN) 30m -run Week_Figures ./mgmt/timeseries
 # The management API, previews, metrics and the sampler with 50,000 queues and 2,000 connections.
 long.scale = SCALE_QUEUES=50000 $(RUN) 30m ./test/perf/scale
 # Memory and CPU time of CONNECTIONS connections with a consumer each, idle for IDLE seconds.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/rollback"
 )
 
 // formatList is a list in the source whose items are stored, or sent between nodes.
@@ -23,16 +23,16 @@ type formatList struct {
 var directoryFormats = formatList{"formats of the data directory", `^store/version\.go$`, `\{what: "([^"]+)"`, rollback.Format}
 
 var formatLists = []formatList{
-	{"features", `^broker/internal/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 45},
-	{"Raft commands", `^cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
-	{"optional fields of definitions", `^cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
-	{"records and marks in the definitions", `^cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 31},
+	{"features", `^internal/broker/peers/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 45},
+	{"Raft commands", `^internal/cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
+	{"optional fields of definitions", `^internal/cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
+	{"records and marks in the definitions", `^internal/cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 31},
 	directoryFormats,
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
 	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
-	{"services between nodes", `^(broker|cluster|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 52},
-	{"acks of forwarded messages", `^broker/internal/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
-	{"encodings in their first version", `^(cluster|broker|protocol|stream|mirror|internal/archive|internal/lww)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
+	{"services between nodes", `^(internal/(broker|cluster)|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 52},
+	{"acks of forwarded messages", `^internal/broker/peers/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
+	{"encodings in their first version", `^(internal/(cluster|broker|protocol|stream|api/archive)|mirror)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
 }
 
 // decision says why an item that the release lacks does not keep a node from going back.
@@ -64,7 +64,7 @@ func TestRollback_EveryFormatIsDecided(t *testing.T) {
 			t.Errorf("the release has %d %s, but %d are not in sinceRelease: %q", list.released, list.what, len(undecided), undecided)
 		}
 	}
-	holds, err := os.ReadFile(filepath.Join(root, "broker/internal/peer/hold.go"))
+	holds, err := os.ReadFile(filepath.Join(root, "internal/broker/peers/peer/hold.go"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -224,7 +224,7 @@ func checkSpecs(t *testing.T, s *source, d *ast.GenDecl) {
 // take the queue's lock and carry out the effects of each operation.
 func TestTidy_QueueCoreIsEncapsulated(t *testing.T) {
 	owners := []string{"localQueue", "batch"}
-	eachSource(t, func(s *source) bool { return s.dir == "broker" && !s.test }, func(s *source) {
+	eachSource(t, func(s *source) bool { return s.dir == "internal/broker" && !s.test }, func(s *source) {
 		for _, d := range s.file.Decls {
 			f, ok := d.(*ast.FuncDecl)
 			if !ok || f.Body == nil || slices.Contains(owners, receiver(f)) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"amqpd/docs"
-	"amqpd/internal/manual"
+	"amqpd/web/manual"
 )
 
 // The manual's pages are plain HTML, so that they need no login and no script:

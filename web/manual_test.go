@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/manual"
+	"amqpd/web/manual"
 )
 
 // A reader who begins at the contents reaches every page, and every link, picture and style sheet on the way exists.

@@ -7,7 +7,7 @@ import (
 	"unsafe"
 
 	"amqpd/internal/config"
-	"amqpd/internal/passwords"
+	"amqpd/internal/plumbing/passwords"
 )
 
 // givenArguments is os.Args as the user gave it. os.Args itself has lost its secrets.

@@ -16,10 +16,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"amqpd/internal/bench"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/units"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/bench"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/plumbing/units"
 )
 
 const benchExamples = `  amqpd bench                                     # persistent messages through the local node

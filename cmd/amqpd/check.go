@@ -8,11 +8,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/config"
+	"amqpd/internal/config/exitcode"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/historyfile"
+	"amqpd/internal/stream"
 	"amqpd/store"
-	"amqpd/stream"
+	"amqpd/store/historyfile"
 )
 
 // checkCommand verifies the data of a stopped node. It prints one line per problem and then a summary,

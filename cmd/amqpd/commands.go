@@ -12,12 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"amqpd/ctl"
 	"amqpd/internal/cli"
+	"amqpd/internal/cli/ctl"
 	"amqpd/internal/config"
+	"amqpd/internal/config/exitcode"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/logfile"
+	"amqpd/internal/plumbing/logfile"
 	"amqpd/server"
 )
 

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/config"
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
 )
 
 // configCommand prints the settings that a node would start with.

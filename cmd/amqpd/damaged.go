@@ -9,10 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/cluster"
+	"amqpd/internal/cluster"
 	"amqpd/internal/config"
+	"amqpd/internal/config/exitcode"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/exitcode"
 	"amqpd/store"
 )
 

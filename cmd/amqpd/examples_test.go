@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/cli"
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
 )
 
 // explanationWithoutHash matches words behind a command that a shell would pass as arguments.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // ignoresHangup is true if the process was started with SIGHUP ignored, as by nohup. It is set before main ignores the signal.

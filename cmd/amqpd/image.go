@@ -10,8 +10,8 @@ import (
 	"strings"
 	"syscall"
 
+	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/config"
-	"amqpd/internal/nodeclient"
 )
 
 // A command that `docker exec` starts has the container's variables, but lacks the node's flags and the variables that the

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"amqpd/internal/config"
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
 )
 
 // asCommand makes the test binary behave as amqpd itself, so that tests can run

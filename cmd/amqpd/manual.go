@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/amqp"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/manual"
+	"amqpd/internal/config/exitcode"
+	"amqpd/web/manual"
 )
 
 // manualHelp ends the help of the root command.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // pidFile is the file with the node's process ID, for which start scripts wait.

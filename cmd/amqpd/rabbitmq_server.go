@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/config"
-	"amqpd/internal/rabbitenv"
+	"amqpd/internal/rabbitmq/rabbitenv"
 )
 
 // programs lists the RabbitMQ programs that this binary replaces. Each is also a subcommand.

@@ -16,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
 )
 
 // muted starts a node whose standard error is a pipe, and returns the read end and the AMQP address.

@@ -24,9 +24,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/ctl"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/standby"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/ctl"
+	"amqpd/internal/cli/standby"
 	"amqpd/server"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/internal/config"
-	"amqpd/internal/exitcode"
+	"amqpd/internal/config/exitcode"
 )
 
 // unit reads a unit in the folder packaging into a map by key.

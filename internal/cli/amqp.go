@@ -16,8 +16,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/amqpdial"
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/amqpdial"
 )
 
 // This file opens the AMQP connection of publish and consume. There are three ways to the broker:

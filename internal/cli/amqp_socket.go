@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/internal/socket"
+	"amqpd/internal/plumbing/socket"
 )
 
 // brokerSocket is the socket that the AMQP library gets. It makes up for two weaknesses of the library.

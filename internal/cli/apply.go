@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/exitcode"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/operation"
-	"amqpd/internal/terminal"
-	"amqpd/internal/topology"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/operation"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // applyOptions holds the flags of amqpd apply.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"amqpd/internal/cli"
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // questionWatcher is a screen that calls a function when a command asks its question.

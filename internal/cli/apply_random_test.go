@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 )
 
 // randomTopology returns a file from a small pool of names, so that files overlap, and the names of its objects.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/backup"
-	"amqpd/internal/units"
+	"amqpd/internal/cli/backup"
+	"amqpd/internal/plumbing/units"
 )
 
 const backupHelp = `Write the definitions and messages of a running node or cluster to one archive.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/spelling"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/spelling"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // completionTimeout keeps a node that does not answer from blocking the shell.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // errNoConsent is the error of a command whose question was not answered with yes.

@@ -8,7 +8,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // amqpd consume --exchange binds a queue of its own. For most exchanges that only adds a copy, but a binding can also take

@@ -13,8 +13,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/messagejson"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/messagejson"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // A message passes four steps, and each step has a counter:

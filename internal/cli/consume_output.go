@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // A message that was taken and given back would be marked as redelivered, and would count against a delivery limit.

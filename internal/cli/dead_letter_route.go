@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
 )
 
 // withoutPreview has the answers of a broker that lacks the preview of a deletion, or does not show it to the user.

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/internal/exitcode"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/operation"
-	"amqpd/internal/spelling"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/operation"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/plumbing/spelling"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // usageError returns the error for a command line that cannot work as it is typed.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 const eventsHelp = `Show what has happened: alarms, findings, changes, purges, failovers and crashes.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // defaultExchange is the API's name for the exchange without a name.

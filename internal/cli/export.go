@@ -3,8 +3,8 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
-	"amqpd/internal/topology"
+	"amqpd/internal/definitions/topology"
+	"amqpd/internal/plumbing/terminal"
 )
 
 func exportCommand() *cobra.Command {

@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 )
 
 // oddPieces mean something to YAML, to JSON, to a URL or to the variables of a file.

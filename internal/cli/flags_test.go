@@ -90,8 +90,8 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 func TestEveryFlag_IsRead(t *testing.T) {
 	files := token.NewFileSet()
 	var sources []*ast.File
-	for _, folder := range []string{"cli", "backup", "restore", "migration", "importer", "nodeclient", "standby"} {
-		paths, _ := filepath.Glob("../" + folder + "/*.go")
+	for _, folder := range []string{".", "backup", "restore", "migrate", "importer", "../api/nodeclient", "standby"} {
+		paths, _ := filepath.Glob(folder + "/*.go")
 		for _, path := range paths {
 			file, err := parser.ParseFile(files, path, nil, 0)
 			if err != nil {

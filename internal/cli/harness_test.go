@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/cli"
-	"amqpd/internal/exitcode"
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/config/exitcode"
 	"amqpd/server"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/internal/messagejson"
+	"amqpd/internal/api/messagejson"
 )
 
 // asJSON prints a message that was parsed.

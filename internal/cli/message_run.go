@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // This file has what publish and consume share while they run: signals and a counter.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/migration"
-	"amqpd/internal/operation"
+	"amqpd/internal/cli/migrate"
+	"amqpd/internal/cli/operation"
 )
 
 const migrateHelp = `Copy the definitions and move the messages from RabbitMQ to amqpd, or back. The command moves all
@@ -45,7 +45,7 @@ A user whose password was set in amqpd keeps the one that it has on RabbitMQ, or
 ` + importHelp
 
 func migrateCommand() *cobra.Command {
-	var o migration.Options
+	var o migrate.Options
 	cmd := &cobra.Command{
 		Use:   "migrate",
 		Short: "Copy the definitions and move the messages from RabbitMQ to amqpd, or back",
@@ -80,7 +80,7 @@ func migrateCommand() *cobra.Command {
 		defer c.startTimeout()()
 		c.work.Banner("This node belongs to the cluster %s. All virtual hosts are moved.", c.node.ClusterName(c.work.Ctx))
 		c.node.BeginOperation("migrate", "")
-		messages, err := migration.Migrate(&c.work, o)
+		messages, err := migrate.Migrate(&c.work, o)
 		result := object{"messages": messages, "dry_run": o.DryRun}
 		switch {
 		case errors.Is(err, context.DeadlineExceeded):
@@ -96,7 +96,7 @@ func migrateCommand() *cobra.Command {
 
 // readURLVariables takes the URLs that the flags leave out from the environment. If a flag has chosen the direction, the
 // variables of the other direction do not count, so that the way back works in the shell that has moved in.
-func readURLVariables(o *migration.Options) {
+func readURLVariables(o *migrate.Options) {
 	movesIn, movesBack := o.From+o.FromHTTP != "", o.To+o.ToHTTP != ""
 	if !movesBack {
 		o.From = cmp.Or(o.From, os.Getenv("AMQPD_MIGRATE_FROM"))

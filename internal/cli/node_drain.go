@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 // handoverTimeout is how long a drain may hand over no queue before the command gives up.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // nodePreview is the broker's answer to the question what an operation on a node would do to the queues.

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/apitext"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/api"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 // A running node is removed in three steps: it is told to leave, which moves its replicas away; once no queue needs
@@ -314,8 +314,8 @@ func (r *nodeRemove) forget(c *call) error {
 	switch {
 	case err == nil || isGone(err):
 		return nil
-	case refusedWith(err, apitext.NeedsQueuesTrue):
-		reason, _, _ := strings.Cut(err.Error(), apitext.NeedsQueuesTrue)
+	case refusedWith(err, api.NeedsQueuesTrue):
+		reason, _, _ := strings.Cut(err.Error(), api.NeedsQueuesTrue)
 		return fmt.Errorf("the node %s is down, and stays a member: %s. Start the node, and repeat the command", r.name, reason)
 	case nodeclient.HasStatus(err, http.StatusUnauthorized):
 		return err

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
 )
 
 // startNodes starts a cluster whose nodes are named amqpd@n1 and so on.

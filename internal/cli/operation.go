@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/exitcode"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/operation"
-	"amqpd/internal/units"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/operation"
+	"amqpd/internal/config/exitcode"
+	"amqpd/internal/plumbing/units"
 )
 
 // operationCall is one run of backup, restore or migrate. These commands differ from the others in two ways. Their work is

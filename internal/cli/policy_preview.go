@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // changePreview is the broker's answer to the question what a change of a policy would do.

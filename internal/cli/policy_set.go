@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/units"
-	"amqpd/policy"
+	"amqpd/internal/plumbing/units"
+	"amqpd/internal/policy"
 )
 
 // policySet is amqpd policy set, with its flags.

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"amqpd/amqp"
-	"amqpd/internal/messagejson"
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/api/messagejson"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 var exchanges = kind{"exchange", "exchanges", "amqpd exchange list"}

@@ -11,8 +11,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/amqpdial"
-	"amqpd/internal/terminal"
+	"amqpd/internal/cli/amqpdial"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // window is how many messages may wait for their confirms. It is large enough to keep the broker busy during a sync.

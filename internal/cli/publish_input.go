@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/internal/messagejson"
+	"amqpd/internal/api/messagejson"
 
-	"amqpd/textfile"
+	"amqpd/internal/plumbing/textfile"
 )
 
 // maxBody is the largest body that a broker can be set to accept, in bytes. The limit keeps an input without line breaks from

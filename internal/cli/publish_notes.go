@@ -3,7 +3,7 @@ package cli
 import (
 	"sync/atomic"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // publishNotes collects what the user must know although the broker has confirmed every message.

@@ -16,7 +16,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
 	"amqpd/server"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/amqp"
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 func queueCommand() *cobra.Command {

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/messagecount"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/messagecount"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // queueCount is amqpd queue count, with its flags.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
 )
 
 // declaration holds the flags that queue declare and exchange declare share.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/standbyreport"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/standbyreport"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // arrivalsAreLost completes the count in a question, because publishers go on while a person reads the question.

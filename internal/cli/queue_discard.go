@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 func queueDiscardCommand() *cobra.Command {

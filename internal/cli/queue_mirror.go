@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // mirroredReplicas is the number of replicas that the broker proposes for a queue.

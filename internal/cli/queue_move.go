@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // The broker moves the messages, in a transfer. It removes a message from the source only after the destination has

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"net/http"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // transferPreview is the broker's answer to the question what a transfer would do.

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"encoding/base64"
 	"errors"
 
-	"amqpd/internal/amqpdial"
-	"amqpd/internal/messagejson"
+	"amqpd/internal/api/messagejson"
+	"amqpd/internal/cli/amqpdial"
 )
 
 // This file turns a message of the HTTP API into the form of amqpd consume --json. The API's own JSON loses the types of

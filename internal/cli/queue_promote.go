@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/terminal"
+	"amqpd/internal/plumbing/terminal"
 )
 
 func queuePromoteCommand() *cobra.Command {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/generation"
-	"amqpd/internal/terminal"
-	"amqpd/policy"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/policy"
+	"amqpd/internal/rabbitmq"
+	"amqpd/internal/rabbitmq/generation"
 )
 
 func queueShowCommand() *cobra.Command {

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"amqpd/internal/importer"
-	"amqpd/internal/restore"
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/cli/importer"
+	"amqpd/internal/cli/restore"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 const importHelp = `The plan for the definitions is printed first, and --dry-run stops there. What was changed or

@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/internal/spelling"
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/plumbing/spelling"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 // settingKey is an item of GET /api/policy-keys: a policy key, the argument with the same meaning, or both.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/standby"
-	"amqpd/internal/units"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/units"
 )
 
 func standbyCommand() *cobra.Command {

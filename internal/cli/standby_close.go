@@ -13,11 +13,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/closure"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/restore"
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/restore"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // fencingTimeout replaces connectTimeout for close --wait. A dead site often drops packets without an answer, and clients
@@ -57,8 +57,8 @@ waits. Name the old nodes themselves, because a name that you move to the new si
 }
 
 func (s *standbyClose) run(c *call, _ []string) error {
-	if len(s.reason) > closure.MaxReason {
-		return usageError("--reason is longer than %d bytes", closure.MaxReason)
+	if len(s.reason) > api.MaxClosureReason {
+		return usageError("--reason is longer than %d bytes", api.MaxClosureReason)
 	}
 	targets, err := c.severalTargets()
 	if err != nil {
@@ -196,7 +196,7 @@ func findServing(ctx context.Context, target nodeclient.Target, timeout time.Dur
 }
 
 // closure asks whether the cluster is closed.
-func (c *call) closure() (state closure.State, err error) {
+func (c *call) closure() (state api.Closure, err error) {
 	err = c.get(standby.ClosedRoute, &state)
 	if lacksRoute(err) {
 		return state, errNoClosing
@@ -270,7 +270,7 @@ func (c *call) reopen(k consent) error {
 	if err := c.do(http.MethodDelete, standby.ClosedRoute, nil, nil); err != nil {
 		return err
 	}
-	return c.report(closure.State{}, "The cluster is open to clients.")
+	return c.report(api.Closure{}, "The cluster is open to clients.")
 }
 
 // giveUpRestores is amqpd standby reopen for a cluster that is open, apart from what an unfinished restore may be holding.
@@ -282,7 +282,7 @@ func (c *call) giveUpRestores(k consent) error {
 	}
 	if len(progress.Holds) == 0 {
 		c.where = c.place()
-		return c.report(closure.State{}, "The cluster is open already.")
+		return c.report(api.Closure{}, "The cluster is open already.")
 	}
 	p := plan{
 		question: "Give up the restore, and let clients in?", preview: object{"holds": progress.Holds},
@@ -297,5 +297,5 @@ func (c *call) giveUpRestores(k consent) error {
 	if err := c.do(http.MethodDelete, standby.ClosedRoute, nil, nil); err != nil {
 		return err
 	}
-	return c.report(closure.State{}, "The cluster is open to clients.")
+	return c.report(api.Closure{}, "The cluster is open to clients.")
 }

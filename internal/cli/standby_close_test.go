@@ -6,13 +6,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"amqpd/internal/apitext"
-	"amqpd/internal/closure"
+	"amqpd/internal/api"
 )
 
 func (n *testNode) wantClosed(closed bool, reason string) {
 	n.t.Helper()
-	var state closure.State
+	var state api.Closure
 	n.api(http.MethodGet, "/api/closed", nil, &state)
 	if state.Closed != closed || state.Reason != reason {
 		n.t.Fatalf("got %+v, want closed=%t with the reason %q", state, closed, reason)
@@ -30,8 +29,8 @@ func TestStandbyClose_AsksAndIsShownUntilReopen(t *testing.T) {
 
 	contains(t, n.as("administrator").ok("standby", "close", "--yes", "--reason", "moving").out, "closed to clients", "cluster site-a")
 	contains(t, n.as("management").ok("status").out, `Closed to clients by "administrator"`, "moving", "amqpd standby reopen")
-	n.fails(apitext.Closed, "publish", "q", "body")
-	n.fails(apitext.Closed, "consume", "q", "--count", "1")
+	n.fails(api.Closed, "publish", "q", "body")
+	n.fails(api.Closed, "consume", "q", "--count", "1")
 	contains(t, n.ok("standby", "close").errOut, "closed already")
 	n.fails("add --yes", "standby", "reopen")
 	contains(t, n.ok("standby", "reopen", "--dry-run").out, "moving", "a second time")

@@ -5,9 +5,9 @@ import (
 	"io"
 	"regexp"
 
-	"amqpd/internal/operation"
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
+	"amqpd/internal/cli/operation"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // atUsage explains --at.

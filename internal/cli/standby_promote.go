@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
-	"amqpd/internal/units"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
+	"amqpd/internal/plumbing/units"
 )
 
 const discardUsage = "go on even if a queue's limits drop some of its messages on the target"

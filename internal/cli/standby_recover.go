@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/importer"
-	"amqpd/internal/restore"
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
+	"amqpd/internal/cli/importer"
+	"amqpd/internal/cli/restore"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // recoveryLines is how many queues the plan of a recovery names, except in a dry run.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // depthRows limits the table of a queue's depths.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // standbySwitch holds the flags of amqpd standby switch.

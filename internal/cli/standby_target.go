@@ -12,12 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/importer"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/operation"
-	"amqpd/internal/restore"
-	"amqpd/internal/standby"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/importer"
+	"amqpd/internal/cli/operation"
+	"amqpd/internal/cli/restore"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/terminal"
 )
 
 const (

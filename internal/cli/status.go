@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/closure"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/standbyreport"
-	"amqpd/internal/terminal"
+	"amqpd/internal/api"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/api/standbyreport"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // shownFindings is how many findings fit on the screen of amqpd status.
@@ -54,7 +54,7 @@ type finding struct {
 // status is all that amqpd status shows.
 type status struct {
 	overview overview
-	closed   closure.State
+	closed   api.Closure
 	cluster  *clusterState // nil without the tag monitoring
 	health   struct {
 		Partial  bool

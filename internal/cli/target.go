@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
 )
 
 // targetAnnotation holds a command's nodeclient.Kind. A command without the annotation is an everyday command.

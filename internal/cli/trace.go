@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/units"
+	"amqpd/internal/plumbing/units"
 )
 
 const traceHelp = `Follow messages from publish to acknowledgement or discard.

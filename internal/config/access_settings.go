@@ -8,12 +8,12 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/policy"
-	"amqpd/rabbitmq"
+	"amqpd/internal/policy"
+	"amqpd/internal/rabbitmq"
 )
 
 // accessRows are the settings that restrict what users may do, beyond their permissions.

@@ -3,12 +3,12 @@ package config
 import (
 	"cmp"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/config/parse"
-	"amqpd/protocol"
-	"amqpd/protocol/amqp091"
-	"amqpd/protocol/amqp10"
-	"amqpd/protocol/websocket"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/amqp091"
+	"amqpd/internal/protocol/amqp10"
+	"amqpd/internal/protocol/websocket"
 )
 
 // amqp10Settings configure AMQP 1.0.

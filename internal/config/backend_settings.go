@@ -10,7 +10,7 @@ import (
 	"amqpd/internal/config/login"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 const clientTLSOptions = `cacertfile certfile keyfile password verify depth sni server_name_indication versions.$n ciphers.$n

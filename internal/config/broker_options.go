@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/internal/config/parse"
-	"amqpd/internal/generation"
+	"amqpd/internal/rabbitmq/generation"
 )
 
 // withoutGuest reports whether the first start creates no user. RabbitMQ creates none when its own

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"amqpd/internal/config/parse"
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
 )
 
 // CheckStart returns why no node should start with these settings, or nil.

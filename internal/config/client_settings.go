@@ -3,9 +3,9 @@ package config
 import (
 	"math"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/internal/config/parse"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // clientRows are the settings that change what publishes, declares and consumers do.

@@ -9,7 +9,7 @@ import (
 
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // ClusterSettings configures how the node finds its peers. Without listen it runs standalone.

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"log/slog"
 
-	"amqpd/cluster"
+	"amqpd/internal/cluster"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/pki"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/rabbitmq"
 )
 
 // shortSecret is the length in bytes below which a secret gets a warning. An attacker who records one

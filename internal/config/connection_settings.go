@@ -1,7 +1,7 @@
 package config
 
 import (
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/internal/config/parse"
 )
 

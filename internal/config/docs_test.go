@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/policy"
+	"amqpd/internal/policy"
 )
 
 var update = flag.Bool("update", false, "write the tables in docs/reference")

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"amqpd/internal/units"
-	"amqpd/memory"
+	"amqpd/internal/plumbing/memory"
+	"amqpd/internal/plumbing/units"
 )
 
 // An empty node needs about EmptyNodeMemory. A smaller memory-limit is a way to test how clients cope

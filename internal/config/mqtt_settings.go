@@ -11,14 +11,14 @@ import (
 	"strings"
 	"sync"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/protocol"
-	"amqpd/protocol/mqtt"
-	"amqpd/protocol/websocket"
-	"amqpd/rabbitmq"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/mqtt"
+	"amqpd/internal/protocol/websocket"
+	"amqpd/internal/rabbitmq"
 )
 
 // mqttSettings configure MQTT.

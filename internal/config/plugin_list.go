@@ -10,8 +10,8 @@ import (
 
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/plugins"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
+	"amqpd/internal/rabbitmq/plugins"
 )
 
 // pluginList is the file in which rabbitmq-plugins records its changes for a node with a settings file. It decides

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"sync/atomic"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/protocol"
-	"amqpd/protocol/websocket"
-	"amqpd/rabbitmq"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/websocket"
+	"amqpd/internal/rabbitmq"
 )
 
 // ProtocolPlugin is a protocol for which RabbitMQ has two plugins, rabbitmq_NAME and rabbitmq_web_NAME. It has four

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"amqpd/disk"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/plumbing/disk"
 )
 
 // RabbitMQ's files bring RabbitMQ's defaults. These decide where a node's data is, what the node is called and who

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // keysTable has a line for each key in the schema files of RabbitMQ 4.2.5 and 3.10.8 and their

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"sync"
 
-	"amqpd/internal/spelling"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/spelling"
+	"amqpd/internal/rabbitmq"
 )
 
 // An unknown key does not always stop the start: RabbitMQ ignores one in Erlang terms, and a few groups take any

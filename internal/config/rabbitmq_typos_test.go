@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 func TestLoadConfig_MistypedRestrictions(t *testing.T) {

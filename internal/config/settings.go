@@ -7,15 +7,15 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
 	"amqpd/internal/config/login"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
+	"amqpd/internal/links/shovel"
+	"amqpd/internal/policy"
+	"amqpd/internal/rabbitmq"
 	"amqpd/mgmt"
-	"amqpd/policy"
-	"amqpd/rabbitmq"
-	"amqpd/shovel"
 	"amqpd/store"
 )
 

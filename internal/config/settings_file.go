@@ -15,8 +15,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"amqpd/internal/config/parse"
-	"amqpd/internal/yamlfile"
-	"amqpd/textfile"
+	"amqpd/internal/plumbing/textfile"
+	"amqpd/internal/plumbing/yamlfile"
 )
 
 // readSettingsFile reads a YAML or TOML file. One file may serve every command, so all keys of the

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"time"
 
+	"amqpd/internal/amqpclient"
 	"amqpd/internal/config/login"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/link"
-	"amqpd/rabbitmq"
-	"amqpd/shovel"
+	"amqpd/internal/links/shovel"
+	"amqpd/internal/rabbitmq"
 )
 
 var shovelRows = []setting{
@@ -60,8 +60,8 @@ func parameterLimits(text string) (limits map[string]int, err error) {
 	for component, value := range given {
 		n, err := strconv.Atoi(value)
 		switch {
-		case component != "federation" && !slices.Contains(link.Components, component):
-			return nil, fmt.Errorf("limits %s, which is not one of %s", component, strings.Join(link.Components, ", "))
+		case component != "federation" && !slices.Contains(amqpclient.Components, component):
+			return nil, fmt.Errorf("limits %s, which is not one of %s", component, strings.Join(amqpclient.Components, ", "))
 		case err != nil:
 			return nil, fmt.Errorf("has a limit for %s that is not a number", component)
 		case n < 0:

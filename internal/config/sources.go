@@ -13,9 +13,9 @@ import (
 	"amqpd/internal/config/login"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/plugins"
-	"amqpd/internal/spelling"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/spelling"
+	"amqpd/internal/rabbitmq"
+	"amqpd/internal/rabbitmq/plugins"
 )
 
 // Input is what settings are read from, apart from the files that it names.

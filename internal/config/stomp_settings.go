@@ -7,11 +7,11 @@ import (
 	"strconv"
 
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/config/parse"
-	"amqpd/protocol"
-	"amqpd/protocol/stomp"
-	"amqpd/protocol/websocket"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/stomp"
+	"amqpd/internal/protocol/websocket"
 )
 
 // stompSettings configure STOMP.

@@ -10,9 +10,9 @@ import (
 
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/policy"
-	"amqpd/protocol"
-	"amqpd/protocol/stream"
+	"amqpd/internal/policy"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/stream"
 )
 
 // streamSettings configure the stream protocol. Streams over AMQP need none of them.

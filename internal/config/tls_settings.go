@@ -7,8 +7,8 @@ import (
 
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/pki"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/rabbitmq"
 )
 
 // TLSSettings are the TLS settings of one kind of listener, or of the client that fetches

@@ -3,7 +3,7 @@ package config
 import (
 	"strings"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
 )

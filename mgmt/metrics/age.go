@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // oldest returns the node's earliest times.
 func (s *scrape) oldest() *broker.Oldest {

@@ -6,7 +6,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // The names and labels that public dashboards and alerts query. Panels join their metric with

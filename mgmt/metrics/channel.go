@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // The families of channels and connections on /metrics/detailed.
 const (

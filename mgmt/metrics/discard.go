@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // discarded is the source of the discards by reason. For a single queue it omits the zeros, which would be twelve
 // series for each.

@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/cluster/meta"
+import "amqpd/internal/cluster/meta"
 
 // diskUseMetrics describe what takes the disk, and the quotas of virtual hosts.
 var diskUseMetrics = []metric{

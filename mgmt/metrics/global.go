@@ -6,7 +6,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // protocol is the value of the protocol label for AMQP 0-9-1.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 )
 

@@ -1,11 +1,11 @@
 package metrics
 
-import "amqpd/internal/limit"
+import "amqpd/internal/api/limituse"
 
 // Health is the result of a node's last check. A mgmt.Server implements it.
 type Health interface {
 	CountFindings(func(kind, severity string, n int))
-	CheckedLimits() []limit.Use
+	CheckedLimits() []limituse.Use
 	WebhookFailures() uint64
 }
 
@@ -13,7 +13,7 @@ type Health interface {
 type noHealth struct{}
 
 func (noHealth) CountFindings(func(string, string, int)) {}
-func (noHealth) CheckedLimits() []limit.Use              { return nil }
+func (noHealth) CheckedLimits() []limituse.Use           { return nil }
 func (noHealth) WebhookFailures() uint64                 { return 0 }
 
 var healthMetrics = []metric{
@@ -29,13 +29,13 @@ func findingCounts(s *scrape, out *page) {
 
 // limitRatios has no sample for each user or virtual host, because there may be thousands.
 func limitRatios(s *scrape, out *page) {
-	var keys []limit.Key
-	highest := map[limit.Key]float64{}
+	var keys []limituse.Key
+	highest := map[limituse.Key]float64{}
 	for _, u := range s.health.CheckedLimits() {
 		if u.Max <= 1 || u.Node != "" && u.Node != s.node.Name {
 			continue
 		}
-		key := limit.Key{Limit: u.Limit, Scope: u.Scope}
+		key := limituse.Key{Limit: u.Limit, Scope: u.Scope}
 		ratio, known := highest[key]
 		if !known {
 			keys = append(keys, key)

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // linkMetrics are the metrics of the shovels and federation links that run on this node.

@@ -7,10 +7,10 @@ import (
 	"net/netip"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/internal/reach"
-	"amqpd/internal/refusal"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/reach"
+	"amqpd/internal/protocol/refusal"
 )
 
 // admit reports whether a request authenticates a user with the monitoring or administrator tag.

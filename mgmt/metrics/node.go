@@ -7,9 +7,9 @@ import (
 	"runtime/metrics"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	wire "amqpd/protocol"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	wire "amqpd/internal/protocol"
 )
 
 // identityMetrics have exactly one sample each, because dashboards join everything else with them.

@@ -1,8 +1,8 @@
 package metrics
 
 import (
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // exchangeFamily is the family of exchanges on /metrics/detailed.

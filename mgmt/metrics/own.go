@@ -3,8 +3,8 @@ package metrics
 import (
 	dto "github.com/prometheus/client_model/go"
 
-	"amqpd/broker"
-	"amqpd/internal/standbyreport"
+	"amqpd/internal/api/standbyreport"
+	"amqpd/internal/broker"
 )
 
 // ownMetrics have no equivalent in RabbitMQ. Most describe the message store.

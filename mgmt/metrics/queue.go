@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // The families of queues on /metrics/detailed.
 const (

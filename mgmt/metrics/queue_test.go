@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 func TestValues_Waiting(t *testing.T) {

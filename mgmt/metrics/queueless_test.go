@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/broker"
-	wire "amqpd/protocol"
-	"amqpd/protocol/amqp091"
+	"amqpd/internal/broker"
+	wire "amqpd/internal/protocol"
+	"amqpd/internal/protocol/amqp091"
 )
 
 // subscriber is a codec that subscribes to all topics without a queue when its client sends anything.

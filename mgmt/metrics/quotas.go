@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // quotaMetrics describe the limits on the memory of what clients create.
 var quotaMetrics = []metric{

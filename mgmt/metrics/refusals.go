@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"amqpd/internal/refusal"
+	"amqpd/internal/protocol/refusal"
 )
 
 var refusalMetrics = []metric{

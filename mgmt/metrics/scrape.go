@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/mgmt/nodes"
 )
 

@@ -17,9 +17,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"amqpd/broker"
-	"amqpd/internal/socket"
-	"amqpd/protocol/stream"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/socket"
+	"amqpd/internal/protocol/stream"
 )
 
 // Limits of the listener.

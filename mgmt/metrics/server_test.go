@@ -21,9 +21,9 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/socket"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/socket"
 )
 
 // open starts a broker and its metrics server.

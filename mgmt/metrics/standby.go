@@ -1,6 +1,6 @@
 package metrics
 
-import "amqpd/internal/standbyreport"
+import "amqpd/internal/api/standbyreport"
 
 // ofStandbys returns a source with one sample for each standby that has reported. A cluster without a standby has no samples,
 // so no alert fires there.

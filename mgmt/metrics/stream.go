@@ -4,8 +4,8 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/protocol/stream"
+	"amqpd/internal/broker"
+	"amqpd/internal/protocol/stream"
 )
 
 const (

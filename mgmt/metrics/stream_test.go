@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/cluster/meta"
-	wire "amqpd/protocol"
+	"amqpd/internal/cluster/meta"
+	wire "amqpd/internal/protocol"
 )
 
 func TestStreams(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // metric is a row of the metrics table. Names are RabbitMQ's, so that its dashboards and alerts

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/steady"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/steady"
 )
 
 // Want selects optional data for [All.Look] to fetch.

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/internal/limit"
-	"amqpd/internal/refusal"
+	"amqpd/internal/api/limituse"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/protocol/refusal"
 )
 
 // question asks a node for what has changed since the previous question on the connection.
@@ -28,7 +28,7 @@ type answer struct {
 	Store     broker.StoreStats
 	Churn     broker.Churn
 	Totals    broker.Totals
-	Limits    []limit.Use
+	Limits    []limituse.Use
 	Webhook   Webhook
 	Signs     broker.Signs
 	Listeners []broker.Listener

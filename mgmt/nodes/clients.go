@@ -1,6 +1,6 @@
 package nodes
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // The connections, channels and consumers of other nodes are available after a Look that wanted
 // Clients. Views are immutable.

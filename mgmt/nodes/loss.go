@@ -1,6 +1,6 @@
 package nodes
 
-import "amqpd/cluster/meta"
+import "amqpd/internal/cluster/meta"
 
 // Loss is what the sudden loss of a running node would do to the queues that have a leader now.
 type Loss struct {

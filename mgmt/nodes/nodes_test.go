@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/node/memcluster"
 )
 

@@ -3,9 +3,9 @@ package nodes
 import (
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
 )
 
 // The definitions say which nodes are up, but they cannot change without a majority. During an outage this package therefore

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // A page of the cluster's connections or channels needs only the first ones of each node.

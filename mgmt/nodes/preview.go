@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // Effect is what an operation on nodes does to a queue. Worse effects have lower values.

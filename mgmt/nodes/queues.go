@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // Queue returns a queue's current state, or the state that its node last reported. If that node is

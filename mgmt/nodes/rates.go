@@ -1,6 +1,6 @@
 package nodes
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // A node samples its own clients all the time, but those of other nodes only while somebody asks for them. To have rates in
 // the first answer after a pause, each node sends the rates of its own clients together with those clients.

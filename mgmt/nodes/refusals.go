@@ -3,7 +3,7 @@ package nodes
 import (
 	"hash/maphash"
 
-	"amqpd/internal/refusal"
+	"amqpd/internal/protocol/refusal"
 )
 
 // Refusals returns the recent refusals of all running nodes, in no order. A node of release 0.5.0 reports none.

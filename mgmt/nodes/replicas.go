@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"slices"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
 )
 
 // Copies lists the current and planned replicas of a queue, sorted by node name.

@@ -3,7 +3,7 @@ package nodes
 import (
 	"testing"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 )
 

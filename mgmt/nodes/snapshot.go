@@ -4,9 +4,9 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/internal/refusal"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/protocol/refusal"
 )
 
 // snapshot is a peer's state, accumulated from its answers.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
 )
 
 // Standing is a node's role and load in the cluster.

@@ -1,6 +1,6 @@
 package nodes
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // counts are the totals of one node or of all nodes.
 type counts struct {

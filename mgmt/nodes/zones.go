@@ -3,7 +3,7 @@ package nodes
 import (
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // Zone says what would stop if all nodes of a zone were lost now.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"amqpd/amqp"
-	"amqpd/internal/archive"
+	"amqpd/internal/api/archive"
 )
 
 // Retain sets the retained messages of topics without an MQTT client, as a restore does.

@@ -11,14 +11,14 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/broker/auth/httpauth"
-	"amqpd/broker/auth/ldap"
+	"amqpd/internal/auth"
+	"amqpd/internal/auth/httpauth"
+	"amqpd/internal/auth/ldap"
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/rabbitmq"
 	"amqpd/mgmt"
-	"amqpd/rabbitmq"
 )
 
 // backendTimeout is the default limit for one request to a login backend.

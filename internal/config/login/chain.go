@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"amqpd/internal/config/parse"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // Settings say where users come from.

@@ -8,11 +8,11 @@ import (
 	"os"
 	"strings"
 
-	"amqpd/broker/auth"
-	"amqpd/broker/auth/oauth"
+	"amqpd/internal/auth"
+	"amqpd/internal/auth/oauth"
 	"amqpd/internal/config/parse"
+	"amqpd/internal/rabbitmq"
 	"amqpd/mgmt"
-	"amqpd/rabbitmq"
 )
 
 func buildOAuth(r *optionReader, s *auth.Service) {

@@ -16,8 +16,8 @@ import (
 
 	"amqpd/internal/config/parse"
 	"amqpd/internal/config/rabbitconf"
-	"amqpd/internal/pki"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/rabbitmq"
 )
 
 // optionReader reads the options of a backend, and keeps the first error.

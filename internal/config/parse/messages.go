@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"amqpd/internal/spelling"
+	"amqpd/internal/plumbing/spelling"
 )
 
 // PlainCause strips the operation and path from a file error, because the surrounding message already

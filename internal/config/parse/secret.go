@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"amqpd/textfile"
+	"amqpd/internal/plumbing/textfile"
 )
 
 // Secret parses a secret, or @ followed by the path of a file that contains it.

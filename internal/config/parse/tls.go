@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/internal/pki"
+	"amqpd/internal/plumbing/pki"
 )
 
 // CRLChecks are the ways to check for revocation.

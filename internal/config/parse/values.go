@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker/auth"
-	"amqpd/internal/units"
-	"amqpd/policy"
+	"amqpd/internal/auth"
+	"amqpd/internal/plumbing/units"
+	"amqpd/internal/policy"
 )
 
 // Choice is one allowed value of an enumerated setting.

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"strings"
 
-	"amqpd/broker"
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 // decodeRules parses a JSON list, which may be empty, and reports whether it has the form of rules.

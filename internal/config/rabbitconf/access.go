@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
-	"amqpd/broker/auth"
-	"amqpd/rabbitmq"
+	"amqpd/internal/auth"
+	"amqpd/internal/rabbitmq"
 )
 
 // ValidatorKey is the RabbitMQ key that selects the password validator module.

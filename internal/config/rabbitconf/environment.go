@@ -1,8 +1,8 @@
 package rabbitconf
 
 import (
-	"amqpd/internal/rabbitenv"
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
+	"amqpd/internal/rabbitmq/rabbitenv"
 )
 
 // Environment holds environment variables by name. It is nil for a node that must not depend on them.

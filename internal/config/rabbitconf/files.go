@@ -10,9 +10,9 @@ import (
 	"slices"
 
 	"amqpd/internal/config/parse"
-	"amqpd/internal/rabbitenv"
-	"amqpd/rabbitmq"
-	"amqpd/textfile"
+	"amqpd/internal/plumbing/textfile"
+	"amqpd/internal/rabbitmq"
+	"amqpd/internal/rabbitmq/rabbitenv"
 )
 
 // rabbitFiles reads a RabbitMQ configuration: rabbitmq.conf or the older rabbitmq.config and, as

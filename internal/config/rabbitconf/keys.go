@@ -8,11 +8,11 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/broker/auth"
-	"amqpd/cluster/meta"
+	"amqpd/internal/auth"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/config/parse"
-	"amqpd/memory"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/memory"
+	"amqpd/internal/rabbitmq"
 )
 
 // Each returns a text function that applies f to the first value.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // entries parses KEY=VALUE words.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // ClusterPort is RabbitMQ's inter-node port, which is used unless PortKey sets another.

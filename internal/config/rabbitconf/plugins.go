@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // PluginsKey is present if the configuration has a list of enabled plugins, even an empty one. Without

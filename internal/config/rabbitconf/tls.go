@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"amqpd/internal/config/parse"
-	"amqpd/internal/pki"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/pki"
+	"amqpd/internal/rabbitmq"
 )
 
 // CRLCheckOf translates the values of RabbitMQ's crl_check.

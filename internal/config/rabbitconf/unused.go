@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"amqpd/rabbitmq"
+	"amqpd/internal/rabbitmq"
 )
 
 // LogUnused warns about the parts of RabbitMQ's configuration that have no effect: one line per

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"amqpd/internal/rabbitenv"
-	"amqpd/rabbitmq"
-	"amqpd/textfile"
+	"amqpd/internal/plumbing/textfile"
+	"amqpd/internal/rabbitmq"
+	"amqpd/internal/rabbitmq/rabbitenv"
 )
 
 // rabbitNames maps the environment variables of RabbitMQ and its container image to their keys. With

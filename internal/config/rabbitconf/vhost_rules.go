@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"amqpd/internal/config/parse"
-	"amqpd/internal/units"
-	"amqpd/rabbitmq"
+	"amqpd/internal/plumbing/units"
+	"amqpd/internal/rabbitmq"
 )
 
 // jsonRule is one rule of such a setting.

@@ -8,10 +8,10 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/disk"
-	"amqpd/internal/tick"
-	"amqpd/memory"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/memory"
+	"amqpd/internal/plumbing/tick"
 )
 
 // The longest and shortest intervals between readings, and how far a reading must recover before its

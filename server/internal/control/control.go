@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"amqpd/cluster"
-	"amqpd/internal/controlsocket"
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/controlsocket"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cluster"
 	"amqpd/mgmt"
 )
 

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/controlsocket"
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/controlsocket"
+	"amqpd/internal/api/nodeclient"
 )
 
 // start returns a server, and a function that sends a request to its socket.

@@ -5,7 +5,7 @@ import (
 	"net"
 	"net/http"
 
-	"amqpd/internal/nodeclient"
+	"amqpd/internal/api/nodeclient"
 )
 
 // Dialer opens an AMQP connection inside the process, with all permissions. The audit log names the user and the peer.

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/rollback"
 	"amqpd/test/internal/faults"
 	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"

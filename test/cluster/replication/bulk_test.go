@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/disk"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/disk"
 	"amqpd/store"
 	"amqpd/test/node/memcluster"
 

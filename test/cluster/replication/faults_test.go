@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/internal/faults"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"

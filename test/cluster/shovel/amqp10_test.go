@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/amqp10"
+	"amqpd/internal/message/amqp10"
 	"amqpd/test/internal/certs"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/native"

@@ -6,7 +6,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/link"
+	"amqpd/internal/amqpclient"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/proxy"
 )
@@ -109,17 +109,17 @@ func TestPump_HoldsBackAcknowledgements(t *testing.T) {
 	s.queue("in", nil)
 	s.queue("out", nil)
 	s.send("", "in", 0, 1)
-	dial := func() *link.Conn {
-		uri, err := link.ParseURI("amqp://" + s.Addr)
+	dial := func() *amqpclient.Conn {
+		uri, err := amqpclient.ParseURI("amqp://" + s.Addr)
 		must.OK(t, err)
-		c, err := link.Dialer{}.Dial(t.Context(), uri)
+		c, err := amqpclient.Dialer{}.Dial(t.Context(), uri)
 		must.OK(t, err)
 		t.Cleanup(c.Close)
 		return c
 	}
 	var asked atomic.Int32
-	pump, err := link.NewPump(t.Context(), dial(), dial(), link.Options{
-		Limit: 1, Edit: func(m *link.Message) { m.RoutingKey = []byte("out") },
+	pump, err := amqpclient.NewPump(t.Context(), dial(), dial(), amqpclient.Options{
+		Limit: 1, Edit: func(m *amqpclient.Message) { m.RoutingKey = []byte("out") },
 		MayAcknowledge: func() bool { return asked.Add(1) > 3 },
 	})
 	must.OK(t, err)

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/ctl"
-	"amqpd/rabbitmq"
+	"amqpd/internal/cli/ctl"
+	"amqpd/internal/rabbitmq"
 	"amqpd/test/internal/must"
 )
 
@@ -37,7 +37,7 @@ func TestRecordedColumns(t *testing.T) {
 	c := commands{t, t.TempDir()}
 	binary.StartAt(t, c.dir, "--sync", "os")
 	for _, release := range []string{"3.10.8", "4.2.5"} {
-		recorded, err := os.ReadFile("../../../ctl/testdata/rabbitmq-" + release + ".tsv")
+		recorded, err := os.ReadFile("../../../internal/cli/ctl/testdata/rabbitmq-" + release + ".tsv")
 		must.OK(t, err)
 		for line := range strings.Lines(string(recorded)) {
 			fields := strings.Split(line, "\t")

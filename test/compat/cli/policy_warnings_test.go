@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/ctl"
+	"amqpd/internal/cli/ctl"
 )
 
 // A policy command that costs replicas or messages says so on standard error, and still succeeds with its usual output.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/node"
 )
 

@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/protocol"
+	"amqpd/internal/protocol"
 )
 
 // Protocol is the toy protocol, for Broker.ServeProtocol.

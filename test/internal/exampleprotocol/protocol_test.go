@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 	"amqpd/test/node/memcluster"
 
 	amqp "github.com/rabbitmq/amqp091-go"

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"testing"
 
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/rollback"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

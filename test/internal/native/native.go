@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/amqp10"
-	"amqpd/internal/amqp10/client"
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/amqpclient/client10"
+	"amqpd/internal/message/amqp10"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 )
 
@@ -31,12 +31,12 @@ func Selector(text string) amqp10.Encoded {
 }
 
 // Attach connects as guest, with the container ID "test", and attaches the link "link". The caller closes the connection.
-func Attach(addr string, terminus frame.Terminus) (nc net.Conn, s *client.Session, l *client.Link, err error) {
+func Attach(addr string, terminus frame.Terminus) (nc net.Conn, s *client10.Session, l *client10.Link, err error) {
 	if nc, err = net.Dial("tcp", addr); err != nil {
 		return nil, nil, nil, err
 	}
 	_ = nc.SetDeadline(time.Now().Add(must.Timeout))
-	if s, err = client.Open(nc, client.Options{User: "guest", Password: "guest", Container: "test"}); err == nil {
+	if s, err = client10.Open(nc, client10.Options{User: "guest", Password: "guest", Container: "test"}); err == nil {
 		l, err = s.Attach("link", terminus, false)
 	}
 	if err != nil {
@@ -82,9 +82,9 @@ func Receive(t testing.TB, addr string, source frame.Terminus, n int) (messages 
 	nc, s, l, err := Attach(addr, source)
 	must.OK(t, err)
 	defer hangUp(nc, s)
-	s.Delivered = func(_ *client.Link, id uint32, m []byte) error {
+	s.Delivered = func(_ *client10.Link, id uint32, m []byte) error {
 		messages = append(messages, slices.Clone(m))
-		return s.Write(client.AppendAccepted(nil, id, id))
+		return s.Write(client10.AppendAccepted(nil, id, id))
 	}
 	must.OK(t, s.Write(l.AppendGrant(nil, uint64(n))))
 	for len(messages) < n {
@@ -94,7 +94,7 @@ func Receive(t testing.TB, addr string, source frame.Terminus, n int) (messages 
 }
 
 // hangUp closes the connection, and waits for the broker's answer.
-func hangUp(nc net.Conn, s *client.Session) {
+func hangUp(nc net.Conn, s *client10.Session) {
 	for err := s.Write(frame.Append(nil, 0, frame.KindClose)); err == nil; {
 		err = s.Wait()
 	}

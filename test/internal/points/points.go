@@ -14,9 +14,9 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/archive"
-	"amqpd/internal/standby"
-	"amqpd/stream"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/stream"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

@@ -141,7 +141,7 @@ func (x *stepper) operate(s *state, n uint8) {
 	}
 }
 
-// aim chooses Target, as in cluster/meta/replicas.go.
+// aim chooses Target, as in internal/cluster/meta/replicas.go.
 func (s *state) aim(without rule) {
 	before := s.target
 	fill := func(among set) {
@@ -172,7 +172,7 @@ func (s *state) stop(n uint8) {
 	s.elect()
 }
 
-// start is the registration of cluster/meta/node.go, followed by broker/mirror_fork.go.
+// start is the registration of internal/cluster/meta/node.go, followed by internal/broker/mirror_fork.go.
 func (s *state) start(n uint8, without rule) {
 	last := s.inSync == 1<<n
 	if (s.old | s.forked).has(n) && !last && without != lostLeaves {
@@ -205,7 +205,7 @@ func (s *state) elect() {
 	}
 }
 
-// compare is broker/internal/heal/outdated.go.
+// compare is internal/broker/peers/replicarepair/outdated.go.
 func (x *stepper) compare(s *state) {
 	best := uint8(restored)
 	for n := range s.up.all {

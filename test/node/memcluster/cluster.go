@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 	"amqpd/store"
 
 	amqp "github.com/rabbitmq/amqp091-go"

@@ -18,8 +18,8 @@ import (
 	library "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/amqp"
-	"amqpd/internal/amqpdial"
-	"amqpd/internal/testseed"
+	"amqpd/internal/cli/amqpdial"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/internal/must"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/native"
 )

@@ -53,7 +53,7 @@ var built = map[string]string{"/programs": "$PROGRAMS/.", "/LICENSES.txt": "$LIC
 // licences collects the licence texts as the build stage does, and returns the path of the file.
 func licences(t *testing.T) string {
 	t.Helper()
-	c := exec.Command("go", "-C", "../../..", "run", "./internal/licences")
+	c := exec.Command("go", "-C", "../../..", "run", "./packaging/licences")
 	c.Stderr = t.Output()
 	text, err := c.Output()
 	if err != nil {

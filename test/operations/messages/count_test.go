@@ -9,7 +9,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/messagecount"
+	"amqpd/internal/api/messagecount"
 	"amqpd/test/internal/must"
 )
 

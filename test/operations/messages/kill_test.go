@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/internal/ledger"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/migrate"
+	"amqpd/internal/cli/migrate/mover"
 	"amqpd/test/internal/must"
 )
 
@@ -243,7 +243,7 @@ func legacy(t *testing.T, p *pair, acknowledged int) {
 	done()
 	digest := sha256.Sum256([]byte(strings.Repeat(fmt.Sprintf("1 %q %q %q x", "", "q", ""), 2)))
 	for s, number := range map[side]int{p.source: acknowledged, p.target: 2} {
-		marks := migrate.Queue{Name: "q"}.Checkpoint()
+		marks := mover.Queue{Name: "q"}.Checkpoint()
 		s.fill(marks, false, amqp.Table{"x-max-length": 1}, nil)
 		ch, done := s.connect()
 		must.OK(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(number), "count": int64(2), "digest": hex.EncodeToString(digest[:])}}))

@@ -11,7 +11,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/migrate"
+	"amqpd/internal/cli/migrate/mover"
 	"amqpd/test/node"
 )
 
@@ -186,12 +186,12 @@ func TestMigrate_MessagesPublishedDuringTheMove(t *testing.T) {
 	}
 	publish()
 	moved := 0
-	m := migrate.Mover{Source: "amqp://guest:guest@" + source.Addr, Target: "amqp://guest:guest@" + target.Addr, Moved: func(n int) {
+	m := mover.Mover{Source: "amqp://guest:guest@" + source.Addr, Target: "amqp://guest:guest@" + target.Addr, Moved: func(n int) {
 		if moved += n; moved == 10 {
 			publish()
 		}
 	}}
-	if err := m.Move(t.Context(), migrate.Queue{Vhost: "/", Name: "q"}); err != nil {
+	if err := m.Move(t.Context(), mover.Queue{Vhost: "/", Name: "q"}); err != nil {
 		t.Fatal(err)
 	}
 	if q, err := to.QueueDeclarePassive("q", false, false, false, false, nil); err != nil || q.Messages != 20 || moved != 20 {

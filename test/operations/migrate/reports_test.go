@@ -16,8 +16,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/archive"
-	"amqpd/stream"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/stream"
 	"amqpd/test/internal/must"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/archive"
+	"amqpd/internal/api/archive"
 	"amqpd/test/internal/must"
 )
 

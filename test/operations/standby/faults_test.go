@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/standby"
-	"amqpd/internal/testseed"
+	"amqpd/internal/cli/standby"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/internal/certs"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/points"

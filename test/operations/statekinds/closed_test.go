@@ -14,8 +14,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/apitext"
-	"amqpd/internal/closure"
+	"amqpd/internal/api"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -54,7 +53,7 @@ func (c *client) reopen() {
 	c.answers(http.StatusNoContent, "", http.MethodDelete, "closed", "")
 }
 
-func (c *client) closure() (s closure.State) {
+func (c *client) closure() (s api.Closure) {
 	c.get("closed", &s)
 	return s
 }
@@ -65,7 +64,7 @@ func (c *client) refusesClients() {
 	if err == nil {
 		c.t.Fatal("a closed cluster admits a client")
 	}
-	c.answers(http.StatusServiceUnavailable, apitext.Closed, http.MethodGet, inService, "")
+	c.answers(http.StatusServiceUnavailable, api.Closed, http.MethodGet, inService, "")
 }
 
 func TestClosed_DepartureOfClientsRemovesNothing(t *testing.T) {
@@ -92,9 +91,9 @@ func TestClosed_DepartureOfClientsRemovesNothing(t *testing.T) {
 		worker.closeCluster("test")
 		why := <-ended
 		c.equal("the code", why.Code, amqp.ConnectionForced)
-		c.equal("the reason "+why.Reason, strings.Contains(why.Reason, apitext.Closed), true)
+		c.equal("the reason "+why.Reason, strings.Contains(why.Reason, api.Closed), true)
 		farewell, _ := io.ReadAll(sensor)
-		c.equal("the MQTT client is told", strings.Contains(string(farewell), apitext.Closed), true)
+		c.equal("the MQTT client is told", strings.Contains(string(farewell), api.Closed), true)
 		time.Sleep(3 * time.Second) // longer than x-expires, and than the wait for a consumer that may reattach
 		c.reopen()
 
@@ -153,7 +152,7 @@ func TestClosed_NothingIsConfirmedAfterTheAnswer(t *testing.T) {
 
 		other := connect(t, amqpd.Start(t))
 		other.run(0, "restore", file)
-		c.equal("the restored cluster", other.closure(), closure.State{})
+		c.equal("the restored cluster", other.closure(), api.Closure{})
 		q, err := other.ch.QueueDeclarePassive("q", true, false, false, false, nil)
 		must.OK(t, err)
 		if int64(q.Messages) < confirmed.Load() {
@@ -176,16 +175,16 @@ func TestClosed_RefusesMessagesButCanBeRestored(t *testing.T) {
 		c.closeCluster("first")
 		first := c.closure()
 		other.closeCluster("second")
-		c.equal("the state", c.closure(), closure.State{Closed: true, Reason: "second", User: "guest", Since: first.Since})
+		c.equal("the state", c.closure(), api.Closure{Closed: true, Reason: "second", User: "guest", Since: first.Since})
 		other.refusesClients()
 		other.answers(http.StatusOK, "ok", http.MethodGet, inService+"?closed=ok", "")
-		other.shows("shovels", apitext.Closed)
+		other.shows("shovels", api.Closed)
 		for path, body := range map[string]string{
 			"exchanges/%2F/amq.default/publish": `{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`,
 			"queues/%2F/q/get":                  `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`,
 			"queues/%2F/q/messages":             `{"action":"commit","positions":[1]}`,
 		} {
-			other.answers(http.StatusServiceUnavailable, apitext.Closed, http.MethodPost, path, body)
+			other.answers(http.StatusServiceUnavailable, api.Closed, http.MethodPost, path, body)
 		}
 		for _, path := range []string{"/api/definitions", "/api/global-parameters"} {
 			c.equal(path+" has the record", strings.Contains(string(c.Ask(http.MethodGet, path, "")), "internal_closed"), false)
@@ -247,14 +246,14 @@ func TestClosed_RefusesOtherProtocolsForNow(t *testing.T) {
 	rest := field("MQTT") + "\x04\xc2\x00\x00" + field("sensor") + field("guest") + field("guest")
 	c.equal("MQTT's server unavailable", exchange("mqtt", string([]byte{0x10, byte(len(rest))})+rest), "\x20\x02\x00\x03")
 	answer := exchange("stomp", "CONNECT\naccept-version:1.2\nlogin:guest\npasscode:guest\n\n\x00")
-	c.equal("STOMP's answer "+answer, strings.Contains(answer, apitext.Closed), true)
+	c.equal("STOMP's answer "+answer, strings.Contains(answer, api.Closed), true)
 }
 
 func TestClosed_OnlyThroughItsOwnRoute(t *testing.T) {
 	t.Parallel()
 	c := connect(t, amqpd.Start(t))
 	c.answers(http.StatusBadRequest, "not_string", http.MethodPut, "closed", `{"reason":{}}`)
-	c.answers(http.StatusBadRequest, "longer than", http.MethodPut, "closed", `{"reason":"`+strings.Repeat("x", closure.MaxReason+1)+`"}`)
+	c.answers(http.StatusBadRequest, "longer than", http.MethodPut, "closed", `{"reason":"`+strings.Repeat("x", api.MaxClosureReason+1)+`"}`)
 	c.answers(http.StatusBadRequest, "/api/closed", http.MethodPut, "global-parameters/internal_closed", `{"value":{}}`)
 	c.answers(http.StatusBadRequest, "reserved", http.MethodPost, "definitions", `{"global_parameters":[{"name":"internal_closed","value":{}}]}`)
 	c.answers(http.StatusOK, `{"closed":false,"reason":"","user":"","since":null}`, http.MethodGet, "closed", "")

@@ -13,8 +13,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/amqp10/frame"
-	"amqpd/internal/holdings"
+	"amqpd/internal/api/statekinds"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/native"
 	"amqpd/test/node"
@@ -41,7 +41,7 @@ func numbered(n int) amqp.Table {
 	return amqp.Table{"x-stream-producer": "till", "x-stream-sequence": n}
 }
 
-// samples has a sample for each name in holdings.Kinds.
+// samples has a sample for each name in statekinds.Kinds.
 var samples = map[string]sample{
 	"ready messages": {"Plain", func(c *client) {
 		c.declare("ready", amqp.Table{"x-group-by": "who"})
@@ -202,22 +202,22 @@ var samples = map[string]sample{
 // A new kind of state needs a constant in the table or in the archive. It then needs a row and a sample too.
 func TestList_IsComplete(t *testing.T) {
 	var covered []string
-	for _, k := range holdings.Kinds {
+	for _, k := range statekinds.Kinds {
 		s, h := samples[k.Name], k.Holder
 		covered = append(covered, strings.Fields(s.stored)...)
 		switch {
 		case s.make == nil:
 			t.Errorf("%s have no sample", k.Name)
-		case h.Emptied == 0 || h.HandOver == 0 || k.Migration == 0 || h.Pass >= holdings.Passes:
+		case h.Emptied == 0 || h.HandOver == 0 || k.Migration == 0 || h.Pass >= statekinds.Passes:
 			t.Errorf("the row of %s does not cover every operation", k.Name)
-		case k.Migration == holdings.Stays && (k.Advice == "" || h.Saved && k.Field == ""):
+		case k.Migration == statekinds.Stays && (k.Advice == "" || h.Saved && k.Field == ""):
 			t.Errorf("migrate cannot count %s, or say what to do about them", k.Name)
 		}
 	}
-	if len(samples) != len(holdings.Kinds) {
-		t.Errorf("%d samples for %d rows", len(samples), len(holdings.Kinds))
+	if len(samples) != len(statekinds.Kinds) {
+		t.Errorf("%d samples for %d rows", len(samples), len(statekinds.Kinds))
 	}
-	stored := slices.Concat(constants(t, "broker/internal/retained/*.go", "Kind"), constants(t, "internal/archive/*.go", "State", "ItemKind"))
+	stored := slices.Concat(constants(t, "internal/broker/sessions/retained/*.go", "Kind"), constants(t, "internal/api/archive/*.go", "State", "ItemKind"))
 	slices.Sort(stored)
 	slices.Sort(covered)
 	if !slices.Equal(stored, covered) {

@@ -5,18 +5,18 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/holdings"
+	"amqpd/internal/api/statekinds"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
 
-func every(holdings.Kind) bool   { return true }
-func saved(k holdings.Kind) bool { return k.Holder.Saved }
+func every(statekinds.Kind) bool   { return true }
+func saved(k statekinds.Kind) bool { return k.Holder.Saved }
 
 // fill gives a node a sample of some kinds, and the ledger's queues. The client holds a message until release.
-func fill(t *testing.T, n *node.Node, wanted func(holdings.Kind) bool) (c *client, release func()) {
+func fill(t *testing.T, n *node.Node, wanted func(statekinds.Kind) bool) (c *client, release func()) {
 	maker := connect(t, n)
-	for _, k := range holdings.Kinds {
+	for _, k := range statekinds.Kinds {
 		if wanted(k) {
 			samples[k.Name].make(maker)
 		}
@@ -26,8 +26,8 @@ func fill(t *testing.T, n *node.Node, wanted func(holdings.Kind) bool) (c *clien
 }
 
 // check checks the samples of some kinds.
-func (c *client) check(wanted func(holdings.Kind) bool) {
-	for _, k := range holdings.Kinds {
+func (c *client) check(wanted func(statekinds.Kind) bool) {
+	for _, k := range statekinds.Kinds {
 		if wanted(k) {
 			c.t.Run(k.Name, func(t *testing.T) { samples[k.Name].check(connect(t, c.Node)) })
 		}
@@ -80,10 +80,10 @@ func TestMigrate(t *testing.T) {
 	old.run(0, "ctl", "delete_shovel", "onward")
 	old.shows("queues/%2F/middle?columns=consumers", ":0}")
 	old.shows("queues/%2F/entry?columns=consumers", ":0}")
-	stays := func(k holdings.Kind) bool { return k.Migration == holdings.Stays }
-	moved := func(k holdings.Kind) bool { return !stays(k) && k.Migration != holdings.Converted }
+	stays := func(k statekinds.Kind) bool { return k.Migration == statekinds.Stays }
+	moved := func(k statekinds.Kind) bool { return !stays(k) && k.Migration != statekinds.Converted }
 	for _, out := range []string{migrate("migrate", "--dry-run"), migrate("migrate", "--links")} {
-		for _, k := range holdings.Kinds {
+		for _, k := range statekinds.Kinds {
 			if !moved(k) && !strings.Contains(out, k.Name) {
 				t.Errorf("%s are not named in\n%s", k.Name, out)
 			}
@@ -99,8 +99,8 @@ func TestMigrate(t *testing.T) {
 // A node that has been alone gets two peers, hands everything over and stops.
 func TestHandOver(t *testing.T) {
 	t.Parallel()
-	handed := func(k holdings.Kind) bool {
-		return k.Holder.HandOver != holdings.Never
+	handed := func(k statekinds.Kind) bool {
+		return k.Holder.HandOver != statekinds.Never
 	}
 	for _, operation := range []string{"drain", "leave"} {
 		t.Run(operation, func(t *testing.T) {

@@ -3,8 +3,8 @@ package statekinds
 import (
 	"testing"
 
-	"amqpd/internal/holdings"
-	"amqpd/internal/standby"
+	"amqpd/internal/api/statekinds"
+	"amqpd/internal/cli/standby"
 	"amqpd/test/internal/points"
 )
 
@@ -13,12 +13,12 @@ func TestStandby_EveryPointEqualsABackup(t *testing.T) {
 	t.Parallel()
 	c := connect(t, amqpd.Start(t, withMQTT))
 	s := points.Start(t, amqpd, points.URL(c.Node))
-	for _, k := range holdings.Kinds {
+	for _, k := range statekinds.Kinds {
 		samples[k.Name].make(c)
 		s.Equals(c.Node)
 	}
 	_ = c.ch.Close()
-	for _, k := range holdings.Kinds {
+	for _, k := range statekinds.Kinds {
 		samples[k.Name].check(connect(t, c.Node))
 		s.Equals(c.Node)
 	}

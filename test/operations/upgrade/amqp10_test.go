@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"testing"
 
-	"amqpd/internal/amqp10"
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/message/amqp10"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/native"
 	"amqpd/test/node"
 )

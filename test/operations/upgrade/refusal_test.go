@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/rollback"
 	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"

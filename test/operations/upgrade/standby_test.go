@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/standby"
+	"amqpd/internal/cli/standby"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/points"
 	"amqpd/test/node"

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/bench"
+	"amqpd/internal/cli/bench"
 	"amqpd/test/internal/certs"
 	"amqpd/test/internal/proxy"
 	"amqpd/test/internal/system"

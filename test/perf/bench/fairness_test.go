@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/internal/bench"
+	"amqpd/internal/cli/bench"
 	"amqpd/test/node"
 )
 

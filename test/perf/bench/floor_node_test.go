@@ -19,8 +19,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"amqpd/disk"
-	"amqpd/internal/socket"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/socket"
 	"amqpd/test/internal/must"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // BenchmarkFloor measures the least that one persistent confirm can take: an append with its sync, and the same

@@ -12,7 +12,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/bench"
+	"amqpd/internal/cli/bench"
 	"amqpd/test/node"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/bench"
+	"amqpd/internal/cli/bench"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/bench"
+	"amqpd/internal/cli/bench"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 )
 
 // nodeChoice draws the node to which a client connects.

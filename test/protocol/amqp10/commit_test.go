@@ -4,8 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	types "amqpd/internal/amqp10"
-	"amqpd/internal/amqp10/frame"
+	types "amqpd/internal/message/amqp10"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 )
 

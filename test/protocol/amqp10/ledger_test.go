@@ -11,7 +11,7 @@ import (
 
 	azure "github.com/Azure/go-amqp"
 
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

@@ -12,8 +12,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	types "amqpd/internal/amqp10"
-	"amqpd/internal/amqp10/frame"
+	types "amqpd/internal/message/amqp10"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"

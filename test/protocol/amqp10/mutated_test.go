@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	types "amqpd/internal/amqp10"
-	"amqpd/internal/amqp10/frame"
+	types "amqpd/internal/message/amqp10"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

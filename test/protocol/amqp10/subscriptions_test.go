@@ -14,7 +14,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/must"
 )
 

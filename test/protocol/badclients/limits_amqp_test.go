@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/test/node"
 )
 

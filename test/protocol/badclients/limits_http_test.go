@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/policy"
+	"amqpd/internal/policy"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )

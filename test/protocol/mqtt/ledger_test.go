@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

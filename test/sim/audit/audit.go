@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/stream"
 	"amqpd/mirror"
 	"amqpd/queue"
-	"amqpd/stream"
 )
 
 // leader is a mirror.Leader with the methods that the overlay adds.

@@ -5,10 +5,10 @@ import (
 	"math/bits"
 	"slices"
 
+	"amqpd/internal/stream"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"
-	"amqpd/stream"
 )
 
 // selection is a set of sequence numbers. It returns the bitmap of those from 64*word on.

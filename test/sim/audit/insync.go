@@ -1,7 +1,7 @@
 package audit
 
 import (
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/mirror"
 )
 

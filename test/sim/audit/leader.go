@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"

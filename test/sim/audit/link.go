@@ -3,8 +3,8 @@ package audit
 import (
 	"errors"
 
+	"amqpd/internal/stream"
 	"amqpd/mirror"
-	"amqpd/stream"
 )
 
 // This file checks the messages between two nodes (replication.md §4).

@@ -5,7 +5,7 @@ import (
 	"iter"
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/store"
 )

@@ -3,8 +3,8 @@ package overlay
 // extended lists the packages that get the file of their name from testdata.
 var extended = []string{
 	"runtime", "internal/runtime/maps", "net", "time",
-	"amqpd/broker", "amqpd/cluster", "amqpd/disk", "amqpd/mirror", "amqpd/mirror/link", "amqpd/queue", "amqpd/server", "amqpd/stream",
-	"amqpd/internal/steady", "amqpd/store", "amqpd/internal/migration", "amqpd/internal/standby",
+	"amqpd/internal/broker", "amqpd/internal/cluster", "amqpd/internal/plumbing/disk", "amqpd/mirror", "amqpd/mirror/transport", "amqpd/queue", "amqpd/server", "amqpd/internal/stream",
+	"amqpd/internal/plumbing/steady", "amqpd/store", "amqpd/internal/cli/migrate", "amqpd/internal/cli/standby",
 }
 
 var edits = []edit{
@@ -24,16 +24,16 @@ var edits = []edit{
 		"waitReasonSyncMutexLock: true, waitReasonSyncRWMutexLock: true, waitReasonSyncRWMutexRLock: true,"),
 	begin("runtime/sema.go", "internal_sync_nanotime", "return time_runtimeNano()"),
 	begin("runtime/time.go", "time_runtimeNow", "if getg().bubble != nil { return simNow() }"),
-	replace("amqpd/cluster/config.go", "c.uptime = systemUptime", "c.uptime = nil"),
-	replace("amqpd/internal/steady/steady.go", "var current atomic.Pointer[segment]", "var current perProcess[atomic.Pointer[segment]]"),
-	after("amqpd/internal/steady/steady.go", "current.", "own()."),
-	after("amqpd/internal/steady/process.go", "current.", "own()."),
-	replace("amqpd/internal/steady/process.go", "var claimed atomic.Bool", "var claimed perProcess[atomic.Bool]"),
-	after("amqpd/internal/steady/process.go", "claimed.", "own()."),
-	replace("amqpd/internal/steady/wall.go", "var offset atomic.Int64", "var offset perProcess[atomic.Int64]"),
-	after("amqpd/internal/steady/wall.go", "offset.", "own()."),
-	begin("amqpd/internal/steady/*.go", "boot", "return SimBoot()"),
-	begin("amqpd/internal/steady/*.go", "suspended", "return 0"),
+	replace("amqpd/internal/cluster/config.go", "c.uptime = systemUptime", "c.uptime = nil"),
+	replace("amqpd/internal/plumbing/steady/steady.go", "var current atomic.Pointer[segment]", "var current perProcess[atomic.Pointer[segment]]"),
+	after("amqpd/internal/plumbing/steady/steady.go", "current.", "own()."),
+	after("amqpd/internal/plumbing/steady/process.go", "current.", "own()."),
+	replace("amqpd/internal/plumbing/steady/process.go", "var claimed atomic.Bool", "var claimed perProcess[atomic.Bool]"),
+	after("amqpd/internal/plumbing/steady/process.go", "claimed.", "own()."),
+	replace("amqpd/internal/plumbing/steady/wall.go", "var offset atomic.Int64", "var offset perProcess[atomic.Int64]"),
+	after("amqpd/internal/plumbing/steady/wall.go", "offset.", "own()."),
+	begin("amqpd/internal/plumbing/steady/*.go", "boot", "return SimBoot()"),
+	begin("amqpd/internal/plumbing/steady/*.go", "suspended", "return 0"),
 
 	// All randomness comes from the seed, and no order depends on an address.
 	replace("runtime/rand.go", "globalRand.state.Init(*seed)", "globalRand.state.Init([32]byte{})"),
@@ -48,43 +48,43 @@ var edits = []edit{
 
 	// Nodes learn nothing about the real process.
 	begin("os/exec.go", "Getpid", "return 1"),
-	begin("amqpd/memory/*.go", "Resident", "return 64 << 20, nil"),
-	begin("amqpd/memory/*.go", "Total", "return 4 << 30"),
-	replace("amqpd/broker/view_queue.go", "int64(q.core.Footprint())", "0"), // it varies between runs, and changes the size of reports
-	begin("amqpd/broker/internal/procstat/*.go", "ReadRuntime", "return"),
-	replace("amqpd/broker/view_*.go", "runtime.NumGoroutine()", "0"),
-	begin("amqpd/broker/internal/procstat/*.go", "DescriptorLimit", "return 65536"),
-	begin("amqpd/broker/internal/procstat/*.go", "descriptors", "return 0, 0"),
-	begin("amqpd/internal/socket/yield.go", "Yield", "return"),
+	begin("amqpd/internal/plumbing/memory/*.go", "Resident", "return 64 << 20, nil"),
+	begin("amqpd/internal/plumbing/memory/*.go", "Total", "return 4 << 30"),
+	replace("amqpd/internal/broker/view_queue.go", "int64(q.core.Footprint())", "0"), // it varies between runs, and changes the size of reports
+	begin("amqpd/internal/broker/stats/procstat/*.go", "ReadRuntime", "return"),
+	replace("amqpd/internal/broker/view_*.go", "runtime.NumGoroutine()", "0"),
+	begin("amqpd/internal/broker/stats/procstat/*.go", "DescriptorLimit", "return 65536"),
+	begin("amqpd/internal/broker/stats/procstat/*.go", "descriptors", "return 0, 0"),
+	begin("amqpd/internal/plumbing/socket/yield.go", "Yield", "return"),
 
 	// The network and the disks are simulated.
 	begin("net/dial.go", "Dialer.DialContext", "return simDial(ctx, d, address)"),
 	begin("net/dial.go", "ListenConfig.Listen", "return Simulated().Listen(address)"),
 	begin("net/dial.go", "ListenConfig.ListenPacket", "return Simulated().ListenPacket(address)"),
-	begin("amqpd/internal/socket/socket_linux.go", "PeerClosed", peerClosed),
-	replace("amqpd/internal/socket/socket_other.go", "PeerClosed(net.Conn) bool {", "PeerClosed(conn net.Conn) bool { "+peerClosed+";"),
+	begin("amqpd/internal/plumbing/socket/socket_linux.go", "PeerClosed", peerClosed),
+	replace("amqpd/internal/plumbing/socket/socket_other.go", "PeerClosed(net.Conn) bool {", "PeerClosed(conn net.Conn) bool { "+peerClosed+";"),
 	onDisk("MkdirAll", "dir"), onDisk("Create", "name"), onDisk("Open", "name"), onDisk("Rename", "from, to"),
 	onDisk("Remove", "name"), onDisk("Reload", "name"), onDisk("List", "dir"), onDisk("SyncDir", "dir"),
 	onDisk("Lock", "name, content"), onDisk("Size", "name"), onDisk("Free", "dir"),
-	begin("amqpd/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
-	begin("amqpd/disk/system*.go", "SystemFS.Settle", "return nil"),
-	begin("amqpd/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
+	begin("amqpd/internal/plumbing/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
+	begin("amqpd/internal/plumbing/disk/system*.go", "SystemFS.Settle", "return nil"),
+	begin("amqpd/internal/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
 	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = rollback.Earlier }`),
 
 	// The standby has a real directory.
-	replace("amqpd/internal/standby/*.go", "disk.SystemFS{}", "simDisk{disk.SystemFS{}}"),
-	replace("amqpd/internal/standby/follower.go", "disk.MkdirAll(", "os.MkdirAll("),
-	replace("amqpd/internal/standby/file.go", ", w.file.Sync())", ")"),
+	replace("amqpd/internal/cli/standby/*.go", "disk.SystemFS{}", "simDisk{disk.SystemFS{}}"),
+	replace("amqpd/internal/cli/standby/follower.go", "disk.MkdirAll(", "os.MkdirAll("),
+	replace("amqpd/internal/cli/standby/file.go", ", w.file.Sync())", ")"),
 
 	// Package audit sees each step of replication.
-	begin("amqpd/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),
-	begin("amqpd/broker/mirror*.go", "localQueue.startLeader", "q.b.simPlaced(q.id)"),
-	begin("amqpd/broker/mirror*.go", "mirrors.follow", "m.b.simPlaced(p.Queue)"),
-	begin("amqpd/broker/batch*.go", "batch.deliver", "t.simDelivers(q, d)"),
-	replace("amqpd/broker/queue.go", "done = found(d,", "t.simDelivers(q, &d); done = found(d,"),
-	begin("amqpd/broker/mirror*.go", "mirrors.recoverReplica", "m.b.simRecovers(r.id)"),
-	begin("amqpd/broker/mirror*.go", "mirrors.drop", "mirror.SimAuditor.QueueDeleted(id)"),
-	begin("amqpd/mirror/link/*.go", "Sender.Run", "defer mirror.SimAuditor.Serves(s.node, s.process)()"),
+	begin("amqpd/internal/broker/mirror*.go", "Broker.relocate", "b.simPlaced(r.id)"),
+	begin("amqpd/internal/broker/mirror*.go", "localQueue.startLeader", "q.b.simPlaced(q.id)"),
+	begin("amqpd/internal/broker/mirror*.go", "mirrors.follow", "m.b.simPlaced(p.Queue)"),
+	begin("amqpd/internal/broker/batch*.go", "batch.deliver", "t.simDelivers(q, d)"),
+	replace("amqpd/internal/broker/queue.go", "done = found(d,", "t.simDelivers(q, &d); done = found(d,"),
+	begin("amqpd/internal/broker/mirror*.go", "mirrors.recoverReplica", "m.b.simRecovers(r.id)"),
+	begin("amqpd/internal/broker/mirror*.go", "mirrors.drop", "mirror.SimAuditor.QueueDeleted(id)"),
+	begin("amqpd/mirror/transport/*.go", "Sender.Run", "defer mirror.SimAuditor.Serves(s.node, s.process)()"),
 	begin("amqpd/mirror/*.go", "Leader.begin", "defer SimAuditor.Began(l)"),
 	begin("amqpd/mirror/*.go", "Leader.Inherit", "defer SimAuditor.Inherited(l)"),
 	begin("amqpd/mirror/*.go", "Leader.Abandon", "SimAuditor.Abandoned(l)"),
@@ -111,68 +111,68 @@ var edits = []edit{
 	begin("amqpd/store/*.go", "appendLog.dropChunk", "l.simComplete(0, c)"),
 	begin("amqpd/store/*.go", "Group.End", "g.s.log.simReport()"),
 	begin("amqpd/mirror/*.go", "Copy.settle", "defer in.Log.(*store.Store).SimFollows(number)()"),
-	after("amqpd/disk/memory.go", "type MemoryFS struct {", "simNew []*simNewFile"),
-	after("amqpd/disk/memory.go", "m.files[name] = f", "; m.simNamed(name, f)"),
-	after("amqpd/disk/memory.go", "m.files[to] = f", "; m.simNamed(to, f)"),
-	begin("amqpd/disk/memory.go", "MemoryFS.SyncDir", "m.simSyncsDir(dir)"),
-	replace("amqpd/disk/memory.go", "\tf.reload()", "m.simSyncs(f); f.reload()"),
-	replace("amqpd/disk/memory.go", "h.f.reload()", "h.m.simSyncs(h.f); h.f.reload()"),
+	after("amqpd/internal/plumbing/disk/memory.go", "type MemoryFS struct {", "simNew []*simNewFile"),
+	after("amqpd/internal/plumbing/disk/memory.go", "m.files[name] = f", "; m.simNamed(name, f)"),
+	after("amqpd/internal/plumbing/disk/memory.go", "m.files[to] = f", "; m.simNamed(to, f)"),
+	begin("amqpd/internal/plumbing/disk/memory.go", "MemoryFS.SyncDir", "m.simSyncsDir(dir)"),
+	replace("amqpd/internal/plumbing/disk/memory.go", "\tf.reload()", "m.simSyncs(f); f.reload()"),
+	replace("amqpd/internal/plumbing/disk/memory.go", "h.f.reload()", "h.m.simSyncs(h.f); h.f.reload()"),
 
 	// The world follows each request that removes something. A relay tells the leader the address of its client.
-	replace("amqpd/broker/relay_serve.go", "{Key: introName,", `{Key: "client", Value: amqp.LongStr(c.who.Peer)}, {Key: introName,`),
-	replace("amqpd/broker/relay_serve.go", "Peer: text(introPeerHost)", `Peer: text("client")`),
-	replace("amqpd/broker/relay_channel.go", "rc.ch.c.batch.expect(asked)", "rc.simRelays(m); rc.ch.c.batch.expect(asked)"),
-	begin("amqpd/broker/queue*.go", "localQueue.purgeLocked", "if !q.gone { SimRequests.Purges(t.who.Peer, q.name) }"),
-	replace("amqpd/broker/definitions.go", "return b.definitions.agreement.propose(", "t.simProposes(c); return b.definitions.agreement.propose("),
+	replace("amqpd/internal/broker/relay_serve.go", "{Key: introName,", `{Key: "client", Value: amqp.LongStr(c.who.Peer)}, {Key: introName,`),
+	replace("amqpd/internal/broker/relay_serve.go", "Peer: text(introPeerHost)", `Peer: text("client")`),
+	replace("amqpd/internal/broker/relay_channel.go", "rc.ch.c.batch.expect(asked)", "rc.simRelays(m); rc.ch.c.batch.expect(asked)"),
+	begin("amqpd/internal/broker/queue*.go", "localQueue.purgeLocked", "if !q.gone { SimRequests.Purges(t.who.Peer, q.name) }"),
+	replace("amqpd/internal/broker/definitions.go", "return b.definitions.agreement.propose(", "t.simProposes(c); return b.definitions.agreement.propose("),
 
 	// A sync covers only what was written before it began.
-	after("amqpd/disk/memory.go", "type memoryWrite struct {", "simNumber int"),
-	replace("amqpd/disk/memory.go", "h.f.unsynced = append(h.f.unsynced, memoryWrite{", "simWrites++; h.f.unsynced = append(h.f.unsynced, memoryWrite{simWrites, "),
-	begin("amqpd/disk/faulty.go", "faultyFile.Sync", "endSync := simBeginSync(f.File)"),
-	replace("amqpd/disk/faulty.go", "return f.File.Sync()", "return endSync()"),
+	after("amqpd/internal/plumbing/disk/memory.go", "type memoryWrite struct {", "simNumber int"),
+	replace("amqpd/internal/plumbing/disk/memory.go", "h.f.unsynced = append(h.f.unsynced, memoryWrite{", "simWrites++; h.f.unsynced = append(h.f.unsynced, memoryWrite{simWrites, "),
+	begin("amqpd/internal/plumbing/disk/faulty.go", "faultyFile.Sync", "endSync := simBeginSync(f.File)"),
+	replace("amqpd/internal/plumbing/disk/faulty.go", "return f.File.Sync()", "return endSync()"),
 
 	// During the fault of its name, a detour makes common what is allowed at any time but rare.
-	pause("amqpd/mirror/link/*.go", "Sender.addRecords"), pause("amqpd/mirror/link/*.go", "Sender.fill"),
-	pause("amqpd/mirror/link/*.go", "Sender.synced"), pause("amqpd/mirror/link/*.go", "Receiver.take"),
-	pause("amqpd/broker/*.go", "Broker.runTakeovers"), pause("amqpd/broker/forward*.go", "receiver.message"),
-	replace("amqpd/broker/mirror.go", "var commands []meta.Command", `simPause("late-proposals"); var commands []meta.Command`),
-	begin("amqpd/broker/mirror*.go", "mirrors.propose", `if mirror.SimDetour("repeats") { m.simPlaceAgain(t) }`),
-	begin("amqpd/broker/mirror*.go", "mirrors.Copy", `if mirror.SimDetour("repeats") { m.simFollowAgain(id) }`),
+	pause("amqpd/mirror/transport/*.go", "Sender.addRecords"), pause("amqpd/mirror/transport/*.go", "Sender.fill"),
+	pause("amqpd/mirror/transport/*.go", "Sender.synced"), pause("amqpd/mirror/transport/*.go", "Receiver.take"),
+	pause("amqpd/internal/broker/*.go", "Broker.runTakeovers"), pause("amqpd/internal/broker/forward*.go", "receiver.message"),
+	replace("amqpd/internal/broker/mirror.go", "var commands []meta.Command", `simPause("late-proposals"); var commands []meta.Command`),
+	begin("amqpd/internal/broker/mirror*.go", "mirrors.propose", `if mirror.SimDetour("repeats") { m.simPlaceAgain(t) }`),
+	begin("amqpd/internal/broker/mirror*.go", "mirrors.Copy", `if mirror.SimDetour("repeats") { m.simFollowAgain(id) }`),
 	begin("amqpd/mirror/*.go", "Leader.consider", `if SimDetour("abdications") { l.simAbdicate(now, fx) }`),
-	after("amqpd/mirror/link/packing.go", "message, err := s.current.Read(r, pos)", `; if mirror.SimDetour("unreadable") { err = simUnreadable }`),
-	begin("amqpd/mirror/link/*.go", "Sender.addPart", `if simPause("short-parts") { most = min(most, 1) }`),
-	after("amqpd/mirror/link/packing.go", "< batchBytes && s.nextReady()", ` && (k.Empty() || !mirror.SimDetour("short-parts"))`),
-	begin("amqpd/mirror/link/*.go", "Sender.share", `if mirror.SimDetour("short-parts") { return }`),
+	after("amqpd/mirror/transport/packing.go", "message, err := s.current.Read(r, pos)", `; if mirror.SimDetour("unreadable") { err = simUnreadable }`),
+	begin("amqpd/mirror/transport/*.go", "Sender.addPart", `if simPause("short-parts") { most = min(most, 1) }`),
+	after("amqpd/mirror/transport/packing.go", "< batchBytes && s.nextReady()", ` && (k.Empty() || !mirror.SimDetour("short-parts"))`),
+	begin("amqpd/mirror/transport/*.go", "Sender.share", `if mirror.SimDetour("short-parts") { return }`),
 
 	// Limits shrink, so that kilobytes reach the code for gigabytes.
-	begin("amqpd/cluster/*.go", "raftLog.kept", "return SimKeptEntries << 10, 1 << 10"),
-	replace("amqpd/cluster/raft.go", "logInterval = 30 * time.Second", "logInterval = 2 * time.Second"),
-	replace("amqpd/cluster/*.go", "fileSize: raftFileSize", "fileSize: 64 << 10"),
-	replace("amqpd/mirror/link/packing.go", "batchBytes", "SimBatchBytes"),
-	replace("amqpd/mirror/link/large.go", "LargeMessage = 4 << 20", "LargeMessage = block.Large"), // the least that the broker allows for
-	replace("amqpd/mirror/link/large.go", "pieceBytes = 512 << 10", "pieceBytes = 16 << 10"),
-	replace("amqpd/mirror/link/packing.go", "size >= LargeMessage", "size >= LargeMessage+SimBatchBytes"),
+	begin("amqpd/internal/cluster/*.go", "raftLog.kept", "return SimKeptEntries << 10, 1 << 10"),
+	replace("amqpd/internal/cluster/raft.go", "logInterval = 30 * time.Second", "logInterval = 2 * time.Second"),
+	replace("amqpd/internal/cluster/*.go", "fileSize: raftFileSize", "fileSize: 64 << 10"),
+	replace("amqpd/mirror/transport/packing.go", "batchBytes", "SimBatchBytes"),
+	replace("amqpd/mirror/transport/large.go", "LargeMessage = 4 << 20", "LargeMessage = block.Large"), // the least that the broker allows for
+	replace("amqpd/mirror/transport/large.go", "pieceBytes = 512 << 10", "pieceBytes = 16 << 10"),
+	replace("amqpd/mirror/transport/packing.go", "size >= LargeMessage", "size >= LargeMessage+SimBatchBytes"),
 	replace("amqpd/server/internal/alarm/*.go", "/ fillRate *", "/ (fillRate >> 7) *"),
-	replace("amqpd/stream/index.go", "indexStep = 64 << 10", "indexStep = 2 << 10"),
-	replace("amqpd/stream/direct.go", "busyRecord = 512", "busyRecord = 64"),
-	begin("amqpd/stream/mover.go", "limits.fitted", "if store.SimTight { l.simTighten() }"),
+	replace("amqpd/internal/stream/index.go", "indexStep = 64 << 10", "indexStep = 2 << 10"),
+	replace("amqpd/internal/stream/direct.go", "busyRecord = 512", "busyRecord = 64"),
+	begin("amqpd/internal/stream/mover.go", "limits.fitted", "if store.SimTight { l.simTighten() }"),
 	begin("amqpd/store/*.go", "Options.withDefaults", "if SimTight { o.TailMemory = 1 }"),
 	begin("amqpd/store/*.go", "Store.SetLimits", "transientMemory, s.memory.mangle = chunkSize, SimTight"),
 	begin("amqpd/store/*.go", "segment.worthSorting", "if SimTight && g.scatter.wasted > 0 && !g.sorted && g.liveFraction() > sparse/4 { return true }"),
 	replace("amqpd/store/log.go", ">= sealSize", ">= simShrunk(sealSize, 128)"),
-	replace("amqpd/broker/internal/confirm/acks.go", "WritesPerGoroutine = 8", "WritesPerGoroutine = 2"),
+	replace("amqpd/internal/broker/clients/confirm/acks.go", "WritesPerGoroutine = 8", "WritesPerGoroutine = 2"),
 	replace("amqpd/store/commit_helpers.go", "< writeAheadSize", "< simShrunk(writeAheadSize, 256)"),
-	replace("amqpd/internal/standby/room.go", "foldFiles = 10_000", "foldFiles = 8"),
+	replace("amqpd/internal/cli/standby/room.go", "foldFiles = 10_000", "foldFiles = 8"),
 	replace("amqpd/queue/step.go", "stepEntries = 4096", "stepEntries = 4"),
 	replace("amqpd/queue/step.go", "= 4 << 20", "= 4 << 10"),
-	after("amqpd/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),
+	after("amqpd/internal/broker/batch*.go", "q.core.EnforceLimits(t.now, fx)", "; if err := q.core.VerifyStep(fx); err != nil { panic(err) }"),
 }
 
 const peerClosed = "if c, is := Plain(conn).(interface{ PeerClosed() bool }); is { return c.PeerClosed() }"
 
 // onDisk passes a method of disk.SystemFS to the disk of the calling process.
 func onDisk(method, arguments string) edit {
-	return begin("amqpd/disk/system*.go", "SystemFS."+method, "return Simulated()."+method+"("+arguments+")")
+	return begin("amqpd/internal/plumbing/disk/system*.go", "SystemFS."+method, "return Simulated()."+method+"("+arguments+")")
 }
 
 // pause lets the fault "pauses" delay a goroutine at the start of a function.

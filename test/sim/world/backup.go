@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"amqpd/internal/archive"
+	"amqpd/internal/api/archive"
 	"amqpd/test/internal/ledger"
 )
 

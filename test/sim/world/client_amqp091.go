@@ -13,7 +13,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // onChannel turns work for a channel into work for a socket.

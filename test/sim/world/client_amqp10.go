@@ -11,17 +11,17 @@ import (
 	"strconv"
 	"time"
 
-	"amqpd/internal/amqp10"
-	"amqpd/internal/amqp10/client"
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/amqpclient/client10"
+	"amqpd/internal/message/amqp10"
+	"amqpd/internal/protocol/amqp10/frame"
 	"amqpd/test/internal/native"
 )
 
 // amqp10Conn adds transactions to the client of AMQP 1.0.
 type amqp10Conn struct {
 	socket      bufferedConn
-	session     *client.Session
-	coordinator *client.Link
+	session     *client10.Session
+	coordinator *client10.Link
 	transaction []byte         // the ID that was declared last
 	state       amqp10.Encoded // for the transfers that are written now
 	sent        uint64
@@ -34,7 +34,7 @@ func loginAMQP10(socket net.Conn) error {
 }
 
 func openAMQP10(socket net.Conn, container string) (*amqp10Conn, error) {
-	s, err := client.Open(socket, client.Options{User: "guest", Password: "guest", Container: container})
+	s, err := client10.Open(socket, client10.Options{User: "guest", Password: "guest", Container: container})
 	if err != nil {
 		return nil, err
 	}
@@ -59,10 +59,10 @@ func (c *amqp10Conn) read() error {
 	if err != nil {
 		return err
 	}
-	size, errSize := f.Parse(header, client.FrameMax)
+	size, errSize := f.Parse(header, client10.FrameMax)
 	data := make([]byte, size)
 	_, errRead := io.ReadFull(c.socket.in, data)
-	_, errParse := f.Parse(data, client.FrameMax)
+	_, errParse := f.Parse(data, client10.FrameMax)
 	err = errors.Join(errSize, errRead, errParse)
 	if err != nil {
 		return err
@@ -84,7 +84,7 @@ func (c *amqp10Conn) write(frames []byte) error {
 	for len(frames) > 0 {
 		var f frame.Frame
 		var transfer frame.Transfer
-		size, err := f.Parse(frames, client.FrameMax)
+		size, err := f.Parse(frames, client10.FrameMax)
 		switch {
 		case err != nil:
 			return err
@@ -100,7 +100,7 @@ func (c *amqp10Conn) write(frames []byte) error {
 	return err
 }
 
-func (c *amqp10Conn) send(l *client.Link, data []byte, answer func(frame.Kind)) error {
+func (c *amqp10Conn) send(l *client10.Link, data []byte, answer func(frame.Kind)) error {
 	c.sent++
 	c.unanswered[c.sent] = answer
 	return errors.Join(l.Send(data), c.session.Flush())
@@ -118,7 +118,7 @@ func (c *amqp10Conn) coordinate(request amqp10.Encoded, want frame.Kind) error {
 	return c.sendAndWait(c.coordinator, native.Section(amqp10.SectionValue, request), want)
 }
 
-func (c *amqp10Conn) sendAndWait(l *client.Link, data []byte, want frame.Kind) error {
+func (c *amqp10Conn) sendAndWait(l *client10.Link, data []byte, want frame.Kind) error {
 	var got frame.Kind
 	err := c.send(l, data, func(outcome frame.Kind) { got = outcome })
 	if err == nil {
@@ -208,7 +208,7 @@ type linkSubscription struct {
 	*amqp10Conn
 	t                 *traffic
 	source            frame.Terminus
-	link              *client.Link
+	link              *client10.Link
 	prefetch, settled int
 	arrived           []transfer
 }
@@ -228,7 +228,7 @@ func (t *traffic) receiveAMQP10(socket net.Conn, source frame.Terminus) error {
 		return err
 	}
 	s := &linkSubscription{amqp10Conn: c, t: t, source: source, prefetch: t.anyPrefetch()}
-	c.session.Delivered = func(_ *client.Link, id uint32, data []byte) error {
+	c.session.Delivered = func(_ *client10.Link, id uint32, data []byte) error {
 		s.arrived = append(s.arrived, transfer{id, data})
 		return nil
 	}
@@ -321,7 +321,7 @@ func deleteByAMQP10(path string) errand {
 		if err != nil {
 			return err
 		}
-		var links [2]*client.Link
+		var links [2]*client10.Link
 		for i, kind := range []frame.Kind{frame.KindTarget, frame.KindSource} {
 			links[i], err = c.session.Attach("link", frame.Terminus{Kind: kind, Address: "/management"}, true)
 			if err != nil {
@@ -330,7 +330,7 @@ func deleteByAMQP10(path string) errand {
 		}
 		var reply amqp10.Message
 		status := func() []byte { return reply.Property(amqp10.FieldSubject).Data }
-		c.session.Delivered = func(_ *client.Link, _ uint32, data []byte) error { return reply.Parse(data) }
+		c.session.Delivered = func(_ *client10.Link, _ uint32, data []byte) error { return reply.Parse(data) }
 		request := slices.Concat(native.Section(amqp10.SectionProperties, amqp10.List{"id", nil, path, "DELETE", "$me"}), native.Section(amqp10.SectionValue, nil))
 		err = errors.Join(c.write(links[1].AppendGrant(nil, 1)), links[0].Send(request), c.session.Flush())
 		for err == nil && len(status()) == 0 {

@@ -9,7 +9,7 @@ import (
 	"io"
 	"net"
 
-	"amqpd/internal/amqp10"
+	"amqpd/internal/message/amqp10"
 	"amqpd/test/internal/native"
 )
 

@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // fault is something that happens to a cluster. inject causes it, calls hold, and repairs it.

@@ -9,8 +9,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/cluster/meta"
-	"amqpd/internal/amqp10/frame"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/protocol/amqp10/frame"
 )
 
 // The clients of these flows give up on a node that does not answer, and repeat their request through the next.

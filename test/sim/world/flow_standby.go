@@ -17,9 +17,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/archive"
-	"amqpd/internal/nodeclient"
-	"amqpd/internal/standby"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/standby"
 	"amqpd/test/internal/ledger"
 )
 

@@ -18,7 +18,7 @@ type flow struct {
 	start     func(*traffic) // declares whatever else it needs, and starts its clients
 
 	rules ledger.Rules  // what is promised about its deliveries, beyond that they happen
-	holds []string      // the kinds of internal/holdings that it covers
+	holds []string      // the kinds of internal/api/statekinds that it covers
 	delay time.Duration // the least time that a message takes
 
 	exchange   string                    // to publish to, with the flow's name as the key

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 )
 
 // invariant is a condition that must hold at the latest within some time after its phase has begun.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/server"
 	"amqpd/store"
 	"amqpd/test/sim/network"

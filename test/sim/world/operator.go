@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/cluster/meta"
-	"amqpd/ctl"
-	"amqpd/disk"
+	"amqpd/internal/cli/ctl"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/disk"
 )
 
 // object is a JSON object.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/broker"
+	"amqpd/internal/broker"
 )
 
 // This file has an operator who follows docs/run/recovery.md too early, twice, or on the wrong node.

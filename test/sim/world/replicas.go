@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 )
 
 // replicaRecord is what the simulator has seen of a queue's replicas.

@@ -1,8 +1,8 @@
 package world
 
 import (
-	"amqpd/broker"
-	"amqpd/disk"
+	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/disk"
 	"amqpd/server"
 	"amqpd/store"
 )

@@ -10,13 +10,13 @@ import (
 	"testing/cryptotest"
 	"testing/synctest"
 
-	"amqpd/broker"
-	"amqpd/cluster"
-	"amqpd/disk"
-	"amqpd/internal/migration"
-	"amqpd/internal/steady"
+	"amqpd/internal/broker"
+	"amqpd/internal/cli/migrate"
+	"amqpd/internal/cluster"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/steady"
 	"amqpd/mirror"
-	"amqpd/mirror/link"
+	"amqpd/mirror/transport"
 	"amqpd/queue"
 	"amqpd/server"
 	"amqpd/store"
@@ -36,7 +36,7 @@ func TestSeed(t *testing.T) {
 		t.Fatal(err)
 	}
 	mirror.SimSetMaxLag(plan.MaxLag)
-	link.SimBatchBytes = plan.BatchBytes
+	transport.SimBatchBytes = plan.BatchBytes
 	cluster.SimKeptEntries = plan.RaftEntries
 	store.SimTight = plan.Tight
 	store.SimUpgraded = plan.Held
@@ -49,7 +49,7 @@ func TestSeed(t *testing.T) {
 			Process: runtime.SimProcess, Enter: runtime.SimEnter, Freeze: runtime.SimFreeze, SetSkew: runtime.SimSetSkew,
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
 			Entries: (*broker.Broker).SimEntries, Names: (*broker.Broker).SimNames, Votes: (*broker.Broker).SimVotes,
-			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: migration.SimImport,
+			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: migrate.SimImport,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"testing"
 
-	"amqpd/internal/holdings"
+	"amqpd/internal/api/statekinds"
 )
 
 // A new kind of state needs a flow, unless it ends with its node anyway.
 func TestFlows_CoverAllHoldings(t *testing.T) {
-	for _, kind := range holdings.Kinds {
+	for _, kind := range statekinds.Kinds {
 		covered := slices.ContainsFunc(flows, func(f flow) bool { return slices.Contains(f.holds, kind.Name) })
-		if !covered && kind.Holder.HandOver != holdings.Never {
+		if !covered && kind.Holder.HandOver != statekinds.Never {
 			t.Errorf("no flow holds %s", kind.Name)
 		}
 	}

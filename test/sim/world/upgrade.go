@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"amqpd/internal/rollback"
+	"amqpd/internal/plumbing/rollback"
 )
 
 // heldEvery says that one of so many seeds begins with a held upgrade.

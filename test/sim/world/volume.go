@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // Volume is a node's disk, with its faults. It outlasts the node's processes.

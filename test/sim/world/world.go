@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/test/sim/audit"
 	"amqpd/test/sim/network"
 	"amqpd/test/sim/report"

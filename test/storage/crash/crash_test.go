@@ -10,7 +10,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

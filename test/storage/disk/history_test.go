@@ -15,7 +15,7 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/kv"
+	"amqpd/internal/plumbing/kv"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )

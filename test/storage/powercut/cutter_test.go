@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // cutter takes images of the disk just before write operations.

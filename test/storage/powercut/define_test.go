@@ -7,9 +7,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/policy"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 // present is the register value of a definition that exists.

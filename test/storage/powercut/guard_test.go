@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 	"amqpd/store"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/broker"
-	"amqpd/cluster/meta"
-	"amqpd/disk"
+	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/disk"
 	"amqpd/store"
 )
 

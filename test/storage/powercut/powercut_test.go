@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/store"
 	nodes "amqpd/test/node"
 )

@@ -11,8 +11,8 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/disk"
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/testseed"
 	"amqpd/store"
 	"amqpd/test/internal/must"
 	nodes "amqpd/test/node"

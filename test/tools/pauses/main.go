@@ -4,8 +4,8 @@
 // fails quickly this way.
 //
 //	make pauses                                         all packages with goroutines
-//	AMQPD_PAUSES_SEED=7 make pauses PAUSED=./broker     one package, with the pauses of an earlier run
-//	go run ./test/tools/pauses -run Confirm ./broker          any arguments of go test
+//	AMQPD_PAUSES_SEED=7 make pauses PAUSED=./internal/broker     one package, with the pauses of an earlier run
+//	go run ./test/tools/pauses -run Confirm ./internal/broker          any arguments of go test
 //
 // The amqpd binary that the tests start also pauses. A failure is not a bug if it comes from a timeout
 // that is shorter than the sum of the pauses, or from a count of allocations.

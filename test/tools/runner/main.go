@@ -17,7 +17,7 @@ import (
 	"os"
 	"os/exec"
 
-	"amqpd/internal/testseed"
+	"amqpd/internal/plumbing/testseed"
 )
 
 const recordVariable = "TEST_RECORD"

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/broker/internal/defs"
-	"amqpd/cluster"
-	"amqpd/cluster/meta"
+	"amqpd/internal/broker/declare/defs"
+	"amqpd/internal/cluster"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/protocol"
 	"amqpd/mirror"
-	"amqpd/protocol"
 	"amqpd/queue"
 	"amqpd/store"
 )

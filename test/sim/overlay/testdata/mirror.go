@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"amqpd/cluster/meta"
+	"amqpd/internal/cluster/meta"
 	"amqpd/queue"
 	"amqpd/store"
 )

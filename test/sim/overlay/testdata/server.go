@@ -1,6 +1,6 @@
 package server
 
-import "amqpd/broker"
+import "amqpd/internal/broker"
 
 // SimBroker returns the node's broker.
 func (s *Server) SimBroker() *broker.Broker { return s.process.node.(openedBroker).Broker }

@@ -3,7 +3,7 @@ package standby
 import (
 	"io"
 
-	"amqpd/disk"
+	"amqpd/internal/plumbing/disk"
 )
 
 // simDisk replaces disk.SystemFS, whose methods lead to the disk of a node. The standby's files are real, and never lose power.

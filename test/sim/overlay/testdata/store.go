@@ -4,7 +4,7 @@ import (
 	"slices"
 	"unsafe"
 
-	"amqpd/internal/varint"
+	"amqpd/internal/plumbing/varint"
 )
 
 // SimWatcher is told what the log of the calling process gets, under the log's lock.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
-	"amqpd/disk"
-	"amqpd/kv"
+	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/kv"
 )
 
 // SimState does without the lock, which a frozen goroutine may hold.

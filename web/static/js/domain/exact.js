@@ -1,5 +1,5 @@
 /**
- * Turns the exact form of a message (package internal/messagejson) into the values of the publish form, and back.
+ * Turns the exact form of a message (package internal/api/messagejson) into the values of the publish form, and back.
  * The form is handled as text, because JSON.parse rounds long numbers, reorders names that look like numbers, and
  * drops repeated ones.
  */

@@ -1,4 +1,4 @@
-/** The waits that the retry settings of a queue result in. policy/retry.go has the broker's formula. */
+/** The waits that the retry settings of a queue result in. internal/policy/retry.go has the broker's formula. */
 import { duration } from '../core/format.js';
 
 const day = 24 * 60 * 60 * 1000;

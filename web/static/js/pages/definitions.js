@@ -42,7 +42,7 @@ function Download({ options }) {
     const link = Object.assign(document.createElement('a'), { href: url, download: f.name || suggestion });
     link.click();
     setTimeout(() => URL.revokeObjectURL(url), 10000);
-    // A PBKDF2 hash is stored under the name of SHA-256, and differs by its 72 characters (broker/auth/password.go).
+    // A PBKDF2 hash is stored under the name of SHA-256, and differs by its 72 characters (internal/auth/password.go).
     const onlyHere = (user) => user.hashing_algorithm === 'rabbit_password_hashing_sha256' && user.password_hash?.length === 72;
     setLockedOut((JSON.parse(text).users || []).filter(onlyHere).map((user) => user.name));
     say('Definitions downloaded');

@@ -44,7 +44,7 @@ export function UserPage({ name }) {
     <//>`;
 }
 
-// A PBKDF2 hash is stored under the name of SHA-256, and differs by its 52 bytes (broker/auth/password.go).
+// A PBKDF2 hash is stored under the name of SHA-256, and differs by its 52 bytes (internal/auth/password.go).
 const pbkdf2Length = 72; // in base64
 
 function hashOf(user) {

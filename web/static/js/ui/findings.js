@@ -1,4 +1,4 @@
-/** The node's list of what is wrong. The frame fetches it once for all pages; the rules are in mgmt/internal/findings. */
+/** The node's list of what is wrong. The frame fetches it once for all pages; the rules are in mgmt/findings. */
 import { createContext, useContext, useEffect, useRef } from '../core/dom.js';
 import { at, query } from '../core/api.js';
 import { may } from '../core/session.js';

@@ -1,6 +1,0 @@
-package federation
-
-import "amqpd/internal/link"
-
-// Keys returns the keys of an upstream, and the keys of a member of an upstream set. The caller must not modify them.
-func Keys() (upstream, member []link.Key) { return upstreamKeys, memberKeys }

@@ -1,0 +1,2 @@
+// Package limituse describes how much of a limit is used, and when something expires.
+package limituse

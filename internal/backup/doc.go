@@ -1,3 +1,0 @@
-// Package backup implements amqpd backup. It downloads the archive that a node writes (broker/internal/backup), verifies
-// it on the way, and stores it in a file (backup.go), or in a directory whose archives it rotates on a schedule.
-package backup

@@ -1,0 +1,51 @@
+package consume
+
+import (
+	"amqpd/amqp"
+	"amqpd/internal/protocol"
+	"amqpd/internal/protocol/selector"
+	"amqpd/queue"
+)
+
+// Check returns the 406 for a consumer that cannot be served as it asks. upgraded says whether all nodes have
+// peer.FeatureAMQP10.
+func Check(m *amqp.BasicConsume, upgraded bool) error {
+	const id = amqp.MethodBasicConsume
+	switch s, err := selector.ForConsumer(m.Arguments); {
+	case err != nil:
+		return amqp.PreconditionFailed(id, "%s", err)
+	case Browses(m.Arguments) && !m.NoAck:
+		return amqp.PreconditionFailed(id, "%s needs automatic acknowledgement", protocol.BrowseArgument)
+	case !upgraded && (s != nil || IsLink(m.Arguments) || Browses(m.Arguments)):
+		return amqp.PreconditionFailed(id, "selectors, browsers and link credit need all nodes of the cluster to be upgraded").Because(amqp.CauseUnsupported)
+	}
+	return nil
+}
+
+// Browses reports whether a consumer only looks at the messages.
+func Browses(arguments amqp.Table) bool { return isSet(arguments, protocol.BrowseArgument) }
+
+// Selector returns the filters of a consumer that has passed Check, or nil.
+func Selector(arguments amqp.Table) *selector.Selector {
+	s, _ := selector.ForConsumer(arguments)
+	return s
+}
+
+// New returns the consumer that m asks for, which has passed Check. prefetch is that of its channel.
+func New(m *amqp.BasicConsume, prefetch int) queue.Consumer {
+	c := queue.Consumer{
+		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive, Prefetch: prefetch,
+		Credit: Credit(m.Arguments), Browses: m.NoAck && Browses(m.Arguments), CountsDoubt: isSet(m.Arguments, protocol.DoubtArgument),
+		ReleasesFreely: isSet(m.Arguments, protocol.DoubtArgument), // it marks a JMS link, also on a node of 0.5.0
+	}
+	if v, ok := m.Arguments.Get("x-priority"); ok {
+		c.Priority, _ = v.Int()
+	}
+	if s := Selector(m.Arguments); s != nil {
+		c.Filter = filter{s}
+	}
+	if IsLink(m.Arguments) {
+		c.Prefetch, c.Watches = 0, isSet(m.Arguments, protocol.WatchArgument)
+	}
+	return c
+}

@@ -1,0 +1,92 @@
+package defs
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"amqpd/amqp"
+	"amqpd/exchange"
+	"amqpd/internal/broker/declare/refuse"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
+)
+
+// CheckNoDelivery refuses a command that sets an argument or policy key of policy.IsDelivery, for a cluster in
+// which some node lacks them. A queue that exists may be declared again.
+func CheckNoDelivery(view *meta.View, c meta.Command) error {
+	for _, c := range Flatten(c, nil) {
+		var names []string
+		var args amqp.Table
+		var object string
+		switch c := c.(type) {
+		case meta.PutQueue:
+			if _, exists := view.Queue(c.Queue.Vhost, c.Queue.Name); !exists {
+				args, object = c.Queue.Arguments, refuse.Resource("queue", c.Queue.Vhost, c.Queue.Name)
+			}
+		case meta.SetQueueArguments:
+			args, object = c.Set, refuse.Resource("queue", c.Vhost, c.Name)
+		case meta.PutPolicy:
+			names, object = slices.Sorted(maps.Keys(c.Policy.Definition)), refuse.Resource("policy", c.Policy.Vhost, c.Policy.Name)
+		}
+		for _, f := range args {
+			names = append(names, f.Key)
+		}
+		if i := slices.IndexFunc(names, policy.IsDelivery); i >= 0 {
+			return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it needs all nodes of the cluster to be upgraded",
+				names[i], object).Because(amqp.CauseUnsupported)
+		}
+	}
+	return nil
+}
+
+// CheckNoExchange refuses commands that create an exchange which routes as a type that some node lacks.
+func CheckNoExchange(commands []meta.Command, lacking exchange.Kind) error {
+	for _, c := range commands {
+		put, is := c.(meta.PutExchange)
+		if !is {
+			continue
+		}
+		x := &put.Exchange
+		if t, _ := (exchange.Exchange{Type: x.Type, Arguments: x.Arguments}).RoutesAs(); t.Name == lacking {
+			why := string(lacking) + " exchanges need all nodes of the cluster to be upgraded"
+			return &meta.Error{Err: meta.ErrInvalid, Kind: "exchange", Vhost: x.Vhost, Name: x.Name, Why: why}
+		}
+	}
+	return nil
+}
+
+// CheckParameters refuses a command that takes the number of parameters above the limit of their component.
+func CheckParameters(view *meta.View, c meta.Command, limits map[string]int) error {
+	var counts map[string]int
+	for _, c := range Flatten(c, nil) {
+		put, is := c.(meta.PutParameter)
+		p := &put.Parameter
+		limit, limited := limits[p.Component]
+		if !is || !limited {
+			continue
+		}
+		if _, exists := view.Parameter(p.Vhost, p.Component, p.Name); exists {
+			continue
+		}
+		if counts == nil {
+			counts = CountParameters(view)
+		}
+		if counts[p.Component]++; counts[p.Component] > limit {
+			why := fmt.Sprintf("component %s is limited to %d parameters", p.Component, limit)
+			return &meta.Error{Err: meta.ErrInvalid, Kind: "parameter", Vhost: p.Vhost, Name: p.Name, Why: why}
+		}
+	}
+	return nil
+}
+
+// CountParameters counts the parameters of all virtual hosts, by component.
+func CountParameters(view *meta.View) map[string]int {
+	counts := map[string]int{}
+	for v := range view.Vhosts() {
+		for p := range view.Parameters(v.Name) {
+			counts[p.Component]++
+		}
+	}
+	return counts
+}

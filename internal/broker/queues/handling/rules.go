@@ -1,0 +1,226 @@
+package handling
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"hash/fnv"
+	"strconv"
+
+	"amqpd/amqp"
+	"amqpd/exchange"
+	"amqpd/internal/message"
+	"amqpd/internal/message/amqp10"
+	"amqpd/internal/message/spent"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/internal/policy"
+	"amqpd/queue"
+	"amqpd/store"
+)
+
+// maxKey is the largest deduplication key or ID of a prepared message, in bytes.
+const maxKey = 1024
+
+// The names of headers, and the words of arguments that stand for something other than a header.
+const (
+	DefaultKeyHeader = "x-deduplication-header"
+	PrepareHeader    = "x-prepare"
+
+	byMessageID     = "message_id"
+	byRoutingKey    = "routing_key"
+	byCorrelationID = "correlation_id"
+)
+
+// Message is what a queue is told about a message; see queue.Message.
+type Message struct {
+	Due   int64
+	Group uint64
+	Key   store.Key
+	Role  queue.Role
+
+	Remembered bool // it is no message, but a key from a backup
+	RolledBack bool // it has left another queue undecided, and must not be delivered as if it were committed
+}
+
+// Rules says which headers a queue reads. It is immutable.
+type Rules struct {
+	delays    bool
+	prepared  bool
+	jmsGroups bool
+	keyBy     string // "" without deduplication
+	GroupBy   string // "" without groups
+	Check     CheckTarget
+}
+
+// NewRules returns nil for a queue that reads no header.
+func NewRules(s *policy.Settings) *Rules {
+	if !s.DelayedDelivery && !s.Prepared && !s.Deduplicate && !s.JMSGroups && s.GroupBy == "" {
+		return nil
+	}
+	r := &Rules{delays: s.DelayedDelivery, prepared: s.Prepared, jmsGroups: s.JMSGroups, GroupBy: s.GroupBy, Check: newCheckTarget(s)}
+	if s.Deduplicate {
+		r.keyBy = cmp.Or(s.DeduplicateBy, DefaultKeyHeader)
+	}
+	return r
+}
+
+// Read sets h for a message that arrives at now. fault says why the message must be refused, or is "".
+// h is zero, or has what a backup saved. Of a verbatim message only the group is read.
+func (r *Rules) Read(h *Message, env, header []byte, verbatim bool, now int64) (fault string) {
+	if h.Remembered {
+		return ""
+	}
+	p := message.Properties(header)
+	h.Group = 0
+	if r.GroupBy != "" || r.jmsGroups && len(p.AppID) > 0 && amqp.HasTrailer(header) {
+		h.Group = r.groupOf(env, &p)
+	}
+	if verbatim {
+		return ""
+	}
+	done := spent.In(p.Headers)
+	h.RolledBack = r.prepared && done&spent.RolledBack != 0
+	if r.delays && done&spent.Delay == 0 {
+		h.Due = exchange.DueWithOffset(p.Headers, now, steady.Offset)
+	}
+	var key []byte
+	var digits [20]byte
+	if r.prepared && done&spent.Decided == 0 {
+		if h.Role, key, fault = RoleOf(p.Headers); fault != "" {
+			return fault
+		}
+	}
+	switch {
+	case h.Role != queue.Plain, r.keyBy == "", done&spent.Key != 0:
+	case r.keyBy == byMessageID:
+		key = p.MessageID
+	default:
+		v, _ := amqp.Lookup(p.Headers, r.keyBy)
+		if key = textOf(v, digits[:0]); len(key) > maxKey {
+			return "its deduplication key is longer than " + strconv.Itoa(maxKey) + " bytes"
+		}
+	}
+	if len(key) > 0 {
+		sum := sha256.Sum256(key)
+		h.Key = store.Key(sum[:len(h.Key)])
+	}
+	return ""
+}
+
+// Spend returns the content header of a message that leaves a queue with these rules for another, marked with what
+// they have done to it. r may be nil.
+func (r *Rules) Spend(header []byte, undecided bool) []byte {
+	if r == nil {
+		return header
+	}
+	var h Message
+	r.Read(&h, nil, header, false, 0)
+	var s spent.Set
+	if h.Due != 0 {
+		s |= spent.Delay
+	}
+	if h.Key != (store.Key{}) {
+		s |= spent.Key
+	}
+	if undecided {
+		s |= spent.RolledBack
+	} else if h.Role != queue.Plain {
+		s |= spent.Committed
+	}
+	return spent.Add(header, s)
+}
+
+// SpendDead is Spend for a dead letter, which also takes the number of its failed deliveries along.
+func (r *Rules) SpendDead(header []byte, d *queue.Dead) []byte {
+	failures := uint32(d.Count)
+	if d.Reason == queue.Rejected {
+		failures++
+	}
+	return amqp10.AddFailures(r.Spend(header, d.Undecided), failures)
+}
+
+// IsRolledBack reports whether the message with a content header has left a queue undecided.
+func IsRolledBack(header []byte) bool {
+	return spent.In(message.Properties(header).Headers)&spent.RolledBack != 0
+}
+
+// groupOf returns the hash of a message's group, or 0 if it is in none.
+func (r *Rules) groupOf(env []byte, p *amqp.Properties) uint64 {
+	var name []byte
+	var digits [20]byte
+	switch r.GroupBy {
+	case "":
+		name = p.AppID // the group-id of AMQP 1.0
+	case byRoutingKey:
+		_, name, _ = amqp.SplitEnvelope(env)
+	case byCorrelationID:
+		name = p.CorrelationID
+	default:
+		v, _ := amqp.Lookup(p.Headers, r.GroupBy)
+		if name = textOf(v, digits[:0]); name == nil {
+			name = v.Data
+		}
+	}
+	if len(name) == 0 {
+		return 0
+	}
+	h := fnv.New64a()
+	_, _ = h.Write(name)
+	return max(h.Sum64(), 1)
+}
+
+// textOf returns a string, or the digits of an integer appended to buf. It returns nil for other values.
+func textOf(v amqp.RawValue, buf []byte) []byte {
+	if n, ok := v.Int(); ok {
+		return strconv.AppendInt(buf, n, 10)
+	}
+	text, _ := v.Str()
+	return text
+}
+
+// RoleOf returns the role that a message's headers give it in a queue with prepared messages, and its ID.
+// fault says why the message must be refused, or is "".
+func RoleOf(headers []byte) (role queue.Role, id []byte, fault string) {
+	for name, v := range amqp.Fields(headers) {
+		var named queue.Role
+		switch string(name) {
+		case PrepareHeader:
+			named = queue.Prepare
+		case "x-cancellable":
+			named = queue.Cancellable
+		case "x-commit":
+			named = queue.Commit
+		case "x-rollback":
+			named = queue.Rollback
+		default:
+			continue
+		}
+		if role != queue.Plain {
+			return role, nil, "it has more than one of x-prepare, x-cancellable, x-commit and x-rollback"
+		}
+		role = named
+		id, _ = v.Str()
+	}
+	if role != queue.Plain && (len(id) == 0 || len(id) > maxKey) {
+		return role, nil, "its ID is not a string of 1 to " + strconv.Itoa(maxKey) + " bytes"
+	}
+	return role, id, ""
+}
+
+// Decides reports whether a message with this role is a decision, which is never queued.
+func Decides(role queue.Role) bool { return role == queue.Commit || role == queue.Rollback }
+
+// CheckTarget holds a queue's settings for its questions about undecided messages.
+type CheckTarget struct {
+	Exchange   string
+	Key        string
+	HasKey     bool
+	Expiration string // the timeout, as a message property
+}
+
+func newCheckTarget(s *policy.Settings) CheckTarget {
+	timeout := s.PrepareTimeout
+	if timeout < 0 {
+		timeout = queue.DefaultPrepareTimeout
+	}
+	return CheckTarget{s.CheckExchange, s.CheckKey, s.HasCheckKey, strconv.FormatInt(timeout, 10)}
+}

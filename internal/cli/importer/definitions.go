@@ -1,0 +1,66 @@
+package importer
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"amqpd/internal/amqpclient"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/cluster/meta"
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// SectionItems returns the items of a section of definitions.
+func SectionItems(definitions object, section string) (items []map[string]any) {
+	list, _ := definitions[section].([]any)
+	for _, item := range list {
+		fields, valid := item.(map[string]any)
+		if valid {
+			items = append(items, fields)
+		}
+	}
+	return items
+}
+
+// EditSection removes the items of a section for which keep returns false. keep may modify an item.
+func EditSection(definitions object, section string, keep func(item map[string]any) bool) {
+	items, valid := definitions[section].([]any)
+	if valid {
+		definitions[section] = slices.DeleteFunc(items, func(item any) bool {
+			fields, ok := item.(map[string]any)
+			return ok && !keep(fields)
+		})
+	}
+}
+
+// Text returns the string or number in a field of an item, or "" if the field is missing.
+func Text(field any) string {
+	if field == nil {
+		return ""
+	}
+	return fmt.Sprint(field)
+}
+
+// pbkdf2Length is the length of a PBKDF2 hash in base64. It is stored under the name of SHA-256, and differs only by its
+// length (internal/auth/password.go).
+const pbkdf2Length = 72
+
+// OnlyAmqpdChecks reports whether a user in definitions has a password hash that RabbitMQ cannot check.
+func OnlyAmqpdChecks(user map[string]any) bool {
+	return user["hashing_algorithm"] == "rabbit_password_hashing_sha256" && len(Text(user["password_hash"])) == pbkdf2Length
+}
+
+// ReachesOut reports whether the value of a link's parameter may name another broker.
+func ReachesOut(value json.RawMessage) bool {
+	return slices.ContainsFunc(amqpclient.URIsIn("", value), func(u amqpclient.URI) bool { return !u.Local() })
+}
+
+// IsRetired reports whether a name is that of a retired queue, which holds only the dead letters of a deleted queue.
+func IsRetired(queue string) bool { return strings.HasPrefix(queue, meta.RetiredPrefix) }
+
+// IsRetiredSource reports whether a source of an archive is a retired queue.
+func IsRetiredSource(s archive.Source) bool { return !s.Exchange && IsRetired(s.Name) }

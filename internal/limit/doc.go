@@ -1,2 +1,0 @@
-// Package limit describes how much of a limit is used, and when something expires.
-package limit

@@ -1,0 +1,47 @@
+package shovel
+
+import (
+	"errors"
+	"strings"
+
+	"amqpd/internal/cluster/meta"
+)
+
+// Summary describes a dynamic shovel to a person who is about to start, change or delete it. It has no logins.
+type Summary struct {
+	From, To string
+	// ExclusiveBacklog means that the shovel reads from an exchange through a queue that ends with its connection.
+	ExclusiveBacklog bool
+}
+
+// Summarise describes the shovel of a parameter, or says why that shovel cannot run.
+func Summarise(p *meta.Parameter) (Summary, error) {
+	value, err := decodeObject(p.Value)
+	if err != nil {
+		return Summary{}, errors.New("its value " + err.Error())
+	}
+	d, err := parse(p.Name, value, false)
+	if err != nil {
+		return Summary{}, errors.New(inWords(err))
+	}
+	c := config{definition: d, parameter: p}
+	return Summary{From: d.src.inWords(), To: d.dest.inWords(), ExclusiveBacklog: c.hasExclusiveBacklog()}, nil
+}
+
+// inWords names the end and its brokers.
+func (e *end) inWords() string {
+	what := "each message’s own exchange"
+	switch {
+	case e.address != "":
+		what = "the address “" + e.address + "”"
+	case e.queue != nil:
+		what = "the queue “" + *e.queue + "”"
+	case e.exchange != nil:
+		what = "the exchange “" + *e.exchange + "”"
+	}
+	var places []string
+	for _, u := range e.uris {
+		places = append(places, u.Place())
+	}
+	return what + " in " + strings.Join(places, " or ")
+}

@@ -1,0 +1,82 @@
+package preview
+
+import (
+	"bytes"
+	"fmt"
+
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/importplan"
+	"amqpd/internal/links/shovel"
+)
+
+// changedShovels returns the shovels of the view that the other view lacks, or has with another value.
+func (p *Preview) changedShovels(view, other *meta.View) (changed []*meta.Parameter) {
+	for _, vhost := range p.change.Vhosts {
+		for s := range view.Parameters(vhost) {
+			twin, exists := other.Parameter(vhost, s.Component, s.Name)
+			if s.Component == shovel.Kind && (!exists || !bytes.Equal(s.Value, twin.Value)) {
+				changed = append(changed, s)
+			}
+		}
+	}
+	return changed
+}
+
+// addDeletedBacklogs adds the queues with messages that the broker deletes together with their shovels.
+func (p *Preview) addDeletedBacklogs() {
+	c := &p.change
+	if c.Counts == nil {
+		return
+	}
+	for _, s := range p.changedShovels(c.Before, c.After) {
+		if _, stays := c.After.Parameter(s.Vhost, shovel.Kind, s.Name); stays {
+			continue
+		}
+		for _, q := range shovel.Backlogs(c.Before, s.Vhost, s.Name) {
+			holds, known := c.contents(q)
+			o := &object{queue: q}
+			l := loss{effect: DropsMessages, Risk: importplan.Risk{When: importplan.AtOnce}, shovel: s.Name, unknown: !known}
+			if known {
+				l.Messages, o.dropped = holds.Messages(), holds.Messages()
+			}
+			if holds.Messages() > 0 {
+				o.addLoss(l)
+			}
+			p.objects = p.Queues.add(p.objects, o)
+		}
+	}
+}
+
+// backlogSentence describes the loss of the backlog queues in g.
+func (l *loss) backlogSentence(g *group) string {
+	if l.unknown {
+		return fmt.Sprintf("The messages that wait for the shovel %s will be deleted with it. Their number is not known now.", quoted(l.shovel))
+	}
+	return fmt.Sprintf("The shovel %s has not yet moved %s, which will be deleted with it.", quoted(l.shovel), plural(g.messages, "message"))
+}
+
+// endedBacklogs returns warnings about the shovels that stop or restart, and thereby lose an exclusive queue. That queue has
+// a name that the source has chosen, and is usually on another broker, so its messages cannot be counted.
+func (p *Preview) endedBacklogs() (warnings []string) {
+	for _, s := range p.changedShovels(p.change.Before, p.change.After) {
+		summary, err := shovel.Summarise(s)
+		if err == nil && summary.ExclusiveBacklog {
+			text := fmt.Sprintf("The shovel %s will disconnect from %s, which deletes its temporary queue with any messages that wait there.", quoted(s.Name), summary.From)
+			warnings = append(warnings, p.placed(s.Vhost, text))
+		}
+	}
+	return firstSentences(warnings, "warning")
+}
+
+// startedShovels returns a sentence for each shovel that the change adds or alters.
+func (p *Preview) startedShovels() (sentences []string) {
+	for _, s := range p.changedShovels(p.change.After, p.change.Before) {
+		summary, err := shovel.Summarise(s)
+		text := fmt.Sprintf("The shovel %s will at once move messages from %s to %s.", quoted(s.Name), summary.From, summary.To)
+		if err != nil {
+			text = fmt.Sprintf("The shovel %s will not run: %v.", quoted(s.Name), err)
+		}
+		sentences = append(sentences, p.placed(s.Vhost, text))
+	}
+	return sentences
+}

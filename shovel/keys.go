@@ -1,6 +1,0 @@
-package shovel
-
-import "amqpd/internal/link"
-
-// Keys returns the keys of a shovel's parameter, and the keys of its dest-publish-properties. The caller must not modify them.
-func Keys() (shovel, properties []link.Key) { return keys, propertyKeys }
