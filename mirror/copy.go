@@ -137,6 +137,7 @@ func drop(number uint64, core *queue.Queue, in *Copies) {
 		core.Delete(0, &fx)
 	} else {
 		_, rest := core.Detach(&fx)
+		rest.Release(&fx)
 		in.Release(rest)
 	}
 	in.Log.ReleaseAll(fx.Release)

@@ -102,6 +102,8 @@ type Effects struct {
 	Deliver []Delivery
 	// Release lists store positions. The broker drops one reference for each element.
 	Release []store.Pos
+	// Purged and Trimmed describe those of the released messages that the broker's bin may keep (removed.go).
+	Purged, Trimmed []store.Entry
 	// Cancelled lists the consumers that Delete or Follow unsubscribed. The broker notifies those that
 	// support cancel notifications.
 	Cancelled []*Consumer
@@ -160,6 +162,7 @@ func (f *Effects) Reset() {
 	f.Settled = emptied(f.Settled)
 	f.Release = emptied(f.Release)
 	f.Ask = emptied(f.Ask)
+	f.Purged, f.Trimmed = emptied(f.Purged), emptied(f.Trimmed)
 	clear(f.Deliver) // drop the pointers to consumers
 	f.Deliver = emptied(f.Deliver)
 	clear(f.Cancelled)

@@ -74,6 +74,7 @@ func (q *Queue) settlePurged(fx *Effects) {
 // finishPurge releases all purged entries, whatever the budget.
 func (q *Queue) finishPurge(fx *Effects) {
 	for q.Purging() {
+		q.arrears.listsPurged = false // the list would have no bound
 		fx.used.entries = 0
 		q.purgeSome(fx)
 	}
@@ -102,7 +103,7 @@ func (q *Queue) purgeSome(fx *Effects) {
 			return
 		}
 	}
-	q.arrears.purging = false
+	q.arrears.purging, q.arrears.listsPurged = false, false
 }
 
 // removePurged removes the purged entries in set. It adds no entry, so c stays valid. The caller must call trim.
@@ -117,6 +118,9 @@ func (q *Queue) removePurged(c *chunk, set uint64, fx *Effects) {
 	fx.used.dropped += bits.OnesCount64(set)
 	if fx.Trace {
 		q.trace(c, set, Step{What: "purged"}, fx)
+	}
+	if q.arrears.listsPurged {
+		fx.Purged = q.ring.appendEntries(fx.Purged, c, set, 0, q.seen)
 	}
 	q.discard(c, set, settled, fx)
 	if q.tables == nil {

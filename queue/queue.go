@@ -45,6 +45,7 @@ type Queue struct {
 	// The work that earlier steps have left; see step.go.
 	unfinished bool     // see Unfinished
 	shedding   bool     // dropOverflow has run out of budget
+	trimming   bool     // see Trimming
 	arrears    *arrears // nil until it is needed
 
 	readyBytes   int64 // total body size of ready messages
@@ -196,12 +197,15 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	if q.deleted {
 		return
 	}
-	before := q.rules.expires
+	before := q.rules
 	q.rules = q.kind.rules(&s)
 	q.enter(now, fx)
 	q.reviewExcess(fx)
+	if !before.dropsHead() || before.limits() != q.rules.limits() {
+		q.beginTrim()
+	}
 	q.firstDisconnected().shorten(q.rules.disconnectedTimeout)
-	if q.rules.expires != before {
+	if q.rules.expires != before.expires {
 		q.Touch(now)
 	}
 	q.expireHeads(now, fx)
@@ -232,6 +236,9 @@ type Message struct {
 	Group uint64    // hash of its group; 0 means none
 	Key   store.Key // hash of its key or ID; the zero value means none
 }
+
+// meetsLimits reports whether a full queue may refuse the message. One that returns from the bin is both Restored and Transferred.
+func (m *Message) meetsLimits() bool { return !m.Admitted && (!m.Restored || m.Transferred) }
 
 // Outcome is the result of Publish. It also determines who owns the message's reference.
 type Outcome uint8
@@ -277,7 +284,7 @@ func (q *Queue) Offer(now int64, m *Message, fx *Effects) Outcome {
 	if q.deadlines {
 		q.expireHeads(now, fx)
 	}
-	if q.rules.limited && !m.Restored && !m.Admitted && q.refusesMessage(m) {
+	if q.rules.limited && m.meetsLimits() && q.refusesMessage(m) {
 		return q.refuse(now, m, fx)
 	}
 	if m.Restored {

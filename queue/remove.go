@@ -20,24 +20,26 @@ func (q *Queue) Delete(now int64, fx *Effects) int {
 	return n
 }
 
-// Detach is Delete, but releases only one step's messages. It returns the others.
+// Detach is Delete, but returns the messages, for the caller to release in steps.
 func (q *Queue) Detach(fx *Effects) (int, *Remains) {
 	if q.deleted {
 		return 0, new(Remains)
 	}
 	n := q.Ready() + q.Waiting()
 	q.cancelAll(fx)
-	rest := &Remains{q.ring}
+	rest := &Remains{ring: q.ring, seen: q.seen}
 	*q = Queue{
 		id: q.id, durable: q.durable, deleted: true, kind: q.kind, singleActive: q.singleActive, rules: q.rules,
 		ring: ring{next: q.ring.next}, counts: q.counts,
 	}
-	rest.Release(fx)
 	return n, rest
 }
 
 // Remains holds the references of a deleted queue. It shares nothing with the queue, and so needs no lock.
-type Remains struct{ ring ring }
+type Remains struct {
+	ring ring
+	seen uint64 // see Queue.seen
+}
 
 // Empty reports whether all are released.
 func (m *Remains) Empty() bool { return m.ring.first == len(m.ring.dir) }

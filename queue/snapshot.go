@@ -139,14 +139,8 @@ func (s *Snapshot) each(returned bool, yield func(store.Entry) bool) bool {
 				continue
 			}
 			var r store.Entry
-			e.record(&r, c.seq(slot))
-			d.describe(&r)
-			if (c.ready|d.inactive())>>slot&1 == 0 || r.Seq < s.seen {
-				r.Flags |= store.FlagRedelivered
-			}
-			if e.flags&flagPrepared != 0 && d.keyNote.get(r.Seq) != 0 {
-				r.Flags |= uint8(flagCommitted)
-			}
+			isHeld := (c.ready|d.inactive())>>slot&1 == 0
+			d.recordWhole(&r, e, c.seq(slot), isHeld || c.seq(slot) < s.seen)
 			if !yield(r) {
 				return false
 			}

@@ -36,6 +36,7 @@ type arrears struct {
 	returns []pendingReturn // oldest first
 
 	purging     bool
+	listsPurged bool   // see PurgeListed
 	purgeFrom   uint64 // no chunk with a lower number has a purged entry
 	purged      int    // messages, without notes
 	purgedBytes int64
@@ -109,9 +110,11 @@ func (q *Queue) resumeWork(now int64, fx *Effects) {
 	}
 }
 
-// ResumeOverflow is for a restored queue with a dead-letter exchange. If the queue exceeds its length limits, the next Ticks
-// dead-letter the excess before anything is delivered, because a failure may have interrupted that. REQUIRES: Begin.
+// ResumeOverflow is for a restored queue that may exceed its length limits, because a failure has interrupted its overflow. With a
+// dead-letter exchange, the next Ticks dead-letter the excess before anything is delivered. Without one, the queue lists the excess in
+// Effects.Trimmed when it drops that. REQUIRES: Begin.
 func (q *Queue) ResumeOverflow() {
+	q.beginTrim()
 	if q.stepped && q.rules.deadLetter && q.rules.dropsHead() && q.overflows(amount{}) {
 		q.unfinished, q.shedding = true, true
 	}
@@ -124,5 +127,5 @@ func (q *Queue) dropArrears() {
 		q.ring.details.messagesFrom = 0
 	}
 	q.unackedBytes += a.owedBytes
-	q.arrears, q.unfinished, q.shedding = nil, false, false
+	q.arrears, q.unfinished, q.shedding, q.trimming = nil, false, false, false
 }

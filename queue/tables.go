@@ -112,7 +112,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	// unless its first delay is yet to end.
 	instant := (q.rules.ttl == 0 || m.TTL == 0) && (d.Due > now && m.Deliveries == 0 || d.Key != noKey && !m.Restored)
 	waits := d.Due != 0 || instant
-	if q.rules.limited && !m.Restored && !m.Admitted && (q.refusesMessage(m) || (waits && q.fullOfWaiting(m.Size))) {
+	if q.rules.limited && m.meetsLimits() && (q.refusesMessage(m) || (waits && q.fullOfWaiting(m.Size))) {
 		return q.refuse(now, m, fx)
 	}
 	q.counts.Published++

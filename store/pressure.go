@@ -33,6 +33,9 @@ func (k *compactor) updatePressure() {
 // Tight reports whether disk space is short, so that whoever can release messages early should.
 func (s *Store) Tight() bool { return s.Full() || s.compactor.pressure() != ample }
 
+// Free returns the free bytes on the disk, or a very large number if those are not known.
+func (s *Store) Free() uint64 { return s.files.free() }
+
 // CheckSpace makes the store read the free space again, and compact if it is short. Without appends the store
 // does not notice what other programs write. CheckSpace does not block.
 func (s *Store) CheckSpace() { s.compactor.nudge() }

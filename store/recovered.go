@@ -22,8 +22,9 @@ type recovered struct {
 	files  map[uint32]disk.File // open run files, by run number
 	blocks []runBlock           // of all runs, sorted by queue and then in the order of the entries
 
-	doubtful bool // damage may be the reason why a queue has no definition
-	timed    bool // a live entry had an expiry or details
+	keep     Keeper // or nil
+	doubtful bool   // damage may be the reason why a queue has no definition
+	timed    bool   // a live entry had an expiry or details
 }
 
 // countRun records the location of each queue's blocks in r and counts the references held by live
@@ -256,19 +257,28 @@ func (s *Store) Dropped() []uint64 {
 	return slices.Collect(maps.Keys(s.index.dropped))
 }
 
+// Keeper gets the entries of a queue that nobody has claimed, a few thousand at a time, before the store drops that queue. It may
+// take references of its own and append to the store, and reports whether it has kept the messages.
+type Keeper func(queue uint64, some []Entry) bool
+
+// SetKeeper sets the Keeper for RecoveryDone.
+func (s *Store) SetKeeper(keep Keeper) { s.recovered.keep = keep }
+
 // RecoveryDone ends recovery. It drops the unclaimed queues with their entries, and lets the compactor
 // clean up the files that were kept for recovery.
 func (s *Store) RecoveryDone() {
 	for _, queue := range s.unclaimed() {
 		var ps []Pos
+		isKept := s.recovered.keep != nil
 		s.RecoveredEach(queue, func(some []Entry) {
+			isKept = isKept && s.recovered.keep(queue, some)
 			for i := range some {
 				if !some[i].Note() {
 					ps = append(ps, some[i].Pos)
 				}
 			}
 		})
-		s.logger.Warn("dropping a queue that no definition refers to", "queue", queue, "messages", len(ps))
+		s.logger.Warn("dropping a queue that no definition refers to", "queue", queue, "messages", len(ps), "in_bin", isKept && len(ps) > 0)
 		if s.recovered.doubtful {
 			s.keepMessages(ps)
 		}
@@ -277,7 +287,7 @@ func (s *Store) RecoveryDone() {
 	}
 	s.recovered.mu.Lock()
 	s.recovered.closeFiles()
-	s.recovered.blocks, s.recovered.taken, s.recovered.known = nil, nil, nil
+	s.recovered.blocks, s.recovered.taken, s.recovered.known, s.recovered.keep = nil, nil, nil, nil
 	s.recovered.mu.Unlock()
 	s.serving.Store(true)
 	k := s.compactor

@@ -48,6 +48,12 @@ var sinceRelease = map[string]decision{
 	"FeatureClassicReplicas": {heldBy: "FeatureClassicReplicas"},
 	"MirrorQueues":           {heldBy: "FeatureClassicReplicas"},
 
+	"FeatureBin":    {heldBy: "FeatureBin"},
+	"bin-list":      {harmless: "the service stores nothing"},
+	"bin-give-back": {heldBy: "FeatureBin"},
+	"bin-return":    {heldBy: "FeatureBin"},
+	"bin-forget":    {heldBy: "FeatureBin"},
+
 	"internal_imported_lineage": {harmless: "the release keeps, and never exports, a global parameter with that prefix"},
 
 	"the upgrade from 0.9.0 is final": {harmless: "no node sets the format while the upgrade is held"},

@@ -6,11 +6,13 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/api/audit"
+	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/browse"
 	"amqpd/internal/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/queue"
+	"amqpd/store"
 )
 
 // CanPause reports whether every node would obey a pause.
@@ -107,14 +109,17 @@ func (a *Agent) act(name string, action MessageAction, positions []uint64, numbe
 		if err := a.who.caller.check(); err != nil {
 			return err
 		}
-		done = q.act(t, act, positions, numbering(q), mayDecide)
+		var fill *bin.Fill
+		done, fill = q.act(t, act, positions, numbering(q), mayDecide)
 		if len(done) > 0 {
 			a.b.Audit(AuditEvent{
 				Actor: t.who, Action: "message." + string(action), Vhost: q.vhost.name, Object: name,
-				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done), Facts: audit.Facts{Messages: new(int64(len(done)))},
+				Detail: fmt.Sprintf("messages=%d positions=%v", len(done), done), Facts: audit.Facts{Messages: new(int64(len(done))), Removal: fill.ID()},
 			})
 		}
-		return q.awaitOperation(t)
+		err = q.awaitOperation(t)
+		fill.Finish(err == nil)
+		return err
 	})
 	return done, err
 }
@@ -131,24 +136,30 @@ func (q *localQueue) awaitOperation(t *batch) error {
 	return nil
 }
 
-func (q *localQueue) act(t *batch, action queue.Action, positions []uint64, n browse.Numbering, mayDecide bool) (done []uint64) {
+// act applies an action to messages. The caller must finish the fill, which has the deleted ones.
+func (q *localQueue) act(t *batch, action queue.Action, positions []uint64, n browse.Numbering, mayDecide bool) (done []uint64, fill *bin.Fill) {
 	q.lockToRead(t)
 	defer q.mu.Unlock()
 	if q.gone {
-		return nil
+		return nil, nil
 	}
+	var entries []store.Entry
 	paused := q.core.Paused()
 	q.core.SetPaused(paused || action == queue.DeleteMessage) // or deleting the first message of a group would deliver the next chosen one
 	for _, position := range positions {
 		seq := n.Seq(position)
 		_, undecided := q.core.Waits(seq)
+		withThis := q.core.AppendEntry(entries, seq)
 		if (mayDecide || !undecided) && q.core.Act(t.now, action, seq, &t.fx) {
-			done = append(done, position)
+			done, entries = append(done, position), withThis
 		}
+	}
+	if action == queue.DeleteMessage {
+		fill = q.discardInto(t, nil, entries)
 	}
 	q.core.SetPaused(paused)
 	q.core.Dispatch(t.now, &t.fx)
 	t.perform(q)
 	q.awaitSafe(t)
-	return done
+	return done, fill
 }

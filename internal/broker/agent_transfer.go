@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/queues/handling"
 	"amqpd/internal/plumbing/steady"
 )
@@ -122,6 +123,7 @@ type transfer struct {
 	headers         *handling.Rules   // of the source, in this step
 	stayed          map[uint64]uint64 // by group: the sequence number of its first message that stays in the source
 	groupDue        map[uint64]int64  // by group: the latest due time of its messages so far, if that was in the future
+	discarded       *bin.Fill         // nil until the bin keeps what the transfer deletes
 	wake            chan struct{}     // capacity 1; signals a change of state
 
 	mu   sync.Mutex

@@ -27,11 +27,13 @@ func (x *transfer) run() {
 	}
 	x.bytes, x.picks, x.stayed, x.copiedAhead, x.groupDue = nil, nil, nil, nil, nil
 	v, refused := x.snapshot(), ""
+	x.discarded.Finish(v.State != TransferFailed)
 	if v.State == TransferFailed {
 		refused = v.Error
 	}
 	about += fmt.Sprintf(" state=%s moved=%d failed=%d examined=%d", v.State, v.Moved, v.Failed, v.Examined)
 	facts.Messages, facts.Failed, facts.Stopped = &v.Moved, v.Failed, v.State == TransferStopped
+	facts.Removal = x.discarded.ID()
 	x.audit("transfer.end", about, refused, facts)
 	x.table.ended(x)
 	x.notify("changed")
@@ -426,6 +428,9 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 	}
 	if x.request.Action != TransferCopy {
 		t.tick()
+		if x.request.Action == TransferDelete {
+			x.discarded = x.q.discardWithheld(t, x.discarded, gone)
+		}
 		x.q.endWithheld(t, x.request.Action, gone, back, marked)
 	}
 	// A crash or a failover must not bring back messages that were reported as deleted, so the wait comes before the counters and

@@ -47,6 +47,9 @@ const alarmGrace = 3 * time.Second
 // relieve frees what it can for this node's alarms, and reports whether one is on.
 func (b *Broker) relieve() bool {
 	own, since := b.alarms.Own()
+	if own != 0 {
+		b.bin.Review()
+	}
 	if own&alarm.Disk != 0 {
 		b.store.CheckSpace()
 	}

@@ -81,7 +81,7 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 	case meta.DeleteQueue, meta.DeleteQueues, meta.EndQueues:
 		lost := todo.lostMessages()
 		for _, q := range r.Removed.Queues {
-			b.auditDeletion(who, q, lost)
+			b.auditDeletion(who, q, lost, todo.removals[deleted{"queue.delete", q.Vhost, q.Name}])
 		}
 		return
 	}
@@ -104,6 +104,7 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 			continue
 		}
 		e := AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail, Facts: defs.FactsOf(c)}
+		e.Facts.Removal = todo.removals[deleted{d.Action, d.Vhost, d.Object}]
 		if _, deletes := c.(meta.DeleteVhost); deletes {
 			e.Facts.Messages = who.Destroys
 		}
@@ -125,12 +126,12 @@ func (todo *followUp) lostMessages() map[uint64]int64 {
 }
 
 // auditDeletion records the deletion of a queue, at debug level if the queue is transient.
-func (b *Broker) auditDeletion(who Actor, q *meta.Queue, lost map[uint64]int64) {
+func (b *Broker) auditDeletion(who Actor, q *meta.Queue, lost map[uint64]int64, removal string) {
 	level := slog.LevelDebug
 	if q.Durable {
 		level = slog.LevelInfo
 	}
-	e := AuditEvent{Actor: who, Action: "queue.delete", Vhost: q.Vhost, Object: q.Name}
+	e := AuditEvent{Actor: who, Action: "queue.delete", Vhost: q.Vhost, Object: q.Name, Facts: audit.Facts{Removal: removal}}
 	if n, isCounted := lost[q.ID]; isCounted {
 		e.Facts.Messages = &n
 	}
@@ -159,14 +160,14 @@ func (b *Broker) AuditRefusedLogin(who Actor, detail string, err error) {
 }
 
 // auditPurge records that n messages were purged from q, at debug level if q is transient.
-func (b *Broker) auditPurge(who Actor, q *queueRef, n int) {
+func (b *Broker) auditPurge(who Actor, q *queueRef, n int, removal string) {
 	level := slog.LevelDebug
 	if q.durable {
 		level = slog.LevelInfo
 	}
 	b.audit(level, AuditEvent{
 		Actor: who, Action: "queue.purge", Vhost: q.vhost.name, Object: q.name, Detail: fmt.Sprintf("messages=%d", n),
-		Facts: audit.Facts{Messages: new(int64(n))},
+		Facts: audit.Facts{Messages: new(int64(n)), Removal: removal},
 	})
 }
 

@@ -68,6 +68,8 @@ type batch struct {
 	noRoute   retry.MissingRoute // among those
 	overQuota []*localQueue      // like diskFull, for the dead letters of these queues
 
+	keptUpTo store.LSN // the records of the deletions that it has put into the bin are before this position
+
 	letterBodies *budget.Claim // nil until the batch first sends dead letters; see letterClaim
 
 	// Publishes that involve other nodes.
@@ -603,6 +605,9 @@ func (t *batch) enact(q *localQueue) {
 	}
 	if fx.Died.All > 0 {
 		t.noteDeaths(q)
+	}
+	if q.removals != nil || len(fx.Trimmed) > 0 {
+		t.keepRemoved(q)
 	}
 	t.log.Update(q.core.ID(), fx.Persist, fx.Settled)
 	if fx.Delivered > 0 {

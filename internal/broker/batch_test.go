@@ -20,7 +20,7 @@ func TestBatchKeepsLittleMemory(t *testing.T) {
 		w.add(&batchMessage{env: []byte{0, 1, 'q'}, header: plainHeader(0), ttl: -1}, []*queueRef{q.queueRef})
 	}
 	w.end()
-	got, _ := q.purge(w)
+	got, _, _ := q.purge(w)
 	if got != n {
 		t.Fatalf("%d messages were purged, want %d", got, n)
 	}
@@ -98,7 +98,7 @@ func TestMessageOfSeveralQueuesOutlivesTheFirst(t *testing.T) {
 	w.tick()
 	first.publish(w, w.touched[0].first)
 	other := r.b.acquire()
-	n, _ := first.purge(other)
+	n, _, _ := first.purge(other)
 	if n != 1 {
 		t.Fatalf("purged %d", n)
 	}

@@ -16,6 +16,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/auth"
 	"amqpd/internal/broker/backup"
+	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/clients/overdue"
 	"amqpd/internal/broker/clients/task"
 	"amqpd/internal/broker/clients/wire"
@@ -100,6 +101,8 @@ type Broker struct {
 	backups     *backup.Service
 	comparisons *compare.Service
 	table       *retained.Table
+	bin         *bin.Bin
+	binFormat   atomic.Bool // the data directory has a format that no release without a bin opens
 
 	clients *clientid.Registry
 	taps    taps
@@ -151,6 +154,7 @@ type workers struct {
 	abandoned timer.Worker[*batch] // deletes auto-delete queues whose consumers have disappeared
 	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
 	policies  timer.Worker[*batch] // applies policies that other nodes changed
+	removals  timer.Worker[*batch] // waits for the replicas before it finishes a removal
 	marks     timer.Worker[*batch] // removes the marks of release 0.6.0; see markRemover
 }
 
@@ -188,10 +192,7 @@ func Open(o Options) (*Broker, error) {
 	b.channels = connlimit.NewChannels(b.node)
 	b.tenants = tenant.New(b.node, tenantHost{b})
 	b.definitions.agreement = localAgreement{b}
-	w := &b.workers
-	for _, w := range []*timer.Worker[*batch]{&w.samples, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &w.marks, &b.syncWatch.worker} {
-		w.Init(batchPool{b})
-	}
+	b.initWorkers()
 	b.peers.forwarders.b = b
 	b.entrance.b, b.holds.b = b, b
 	b.clients = clientid.New(b.node, clientHost{b})
@@ -223,6 +224,7 @@ func Open(o Options) (*Broker, error) {
 		err = fmt.Errorf("read retained messages and sessions in %s: %w", o.DataDir, err)
 		return nil, errors.Join(err, b.streams.set.Load().Close(), b.store.Close())
 	}
+	b.openBin()
 	b.scans = scan.NewSet(b.store, b.clock)
 	b.backups = backup.New(b.node, backupHost{b}, b.store, b.table)
 	b.comparisons = compare.New(b.node, compareHost{b}, b.store)
@@ -256,6 +258,17 @@ func Open(o Options) (*Broker, error) {
 	return b, nil
 }
 
+func (b *Broker) initWorkers() {
+	w := &b.workers
+	all := []*timer.Worker[*batch]{
+		&w.samples, &w.deletions, &w.emptying, &w.policies, &w.detached, &w.consumed, &w.undecided, &w.abandoned, &w.removals, &w.marks,
+		&b.syncWatch.worker,
+	}
+	for _, worker := range all {
+		worker.Init(batchPool{b})
+	}
+}
+
 // startWatchers starts the periodic work that needs no definitions to be imported. Stop waits for it.
 func (b *Broker) startWatchers() {
 	b.life.background.Go(func() { b.timebase.Run(b.life.done) })
@@ -265,18 +278,22 @@ func (b *Broker) startWatchers() {
 	b.life.background.Go(b.watchConsumers)
 	b.life.background.Go(b.watchSpace)
 	b.life.background.Go(b.watchSpill)
+	b.bin.Measure()
+	b.life.background.Go(func() { b.bin.Run(b.life.done) })
 	b.life.background.Go(b.tenants.Run)
 }
 
 // Tune changes options while the broker runs. ChannelMax, FrameMax, Heartbeat and HandshakeTimeout
 // apply to new connections, and MaxMessageSize to new channels. TransientMemory, DiskLeft,
-// ConsumerTimeout and the login options apply immediately. Options that need a restart are ignored.
+// BinTime, ConsumerTimeout and the login options apply immediately. Options that need a restart are ignored.
 func (b *Broker) Tune(o Options) {
 	o.defaults()
 	b.options.Store(&o)
 	b.access.authenticator.SetLoopbackUsers(o.LoopbackUsers)
 	b.store.SetLimits(o.TransientMemory, o.DiskLeft)
 	b.timeouts.Cover(o.ConsumerTimeout)
+	b.bin.Measure()
+	b.bin.Review()
 	b.declareEventExchange()
 }
 
@@ -387,6 +404,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.undecided.Stop()
 	b.workers.emptying.Stop()
 	b.workers.policies.Stop()
+	b.workers.removals.Stop()
 	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
 	b.stats.ages.Close(b.clock())

@@ -271,6 +271,7 @@ func (b *Broker) serveNodes() {
 	b.backups.Serve()
 	b.comparisons.Serve()
 	b.table.Serve()
+	b.bin.Serve()
 	b.clients.Serve()
 	b.tenants.Serve()
 	diskuse.Serve(b.node, b.localDiskUse)

@@ -20,6 +20,8 @@ import (
 // testCluster is a cluster without Raft. Its nodes apply proposals immediately, one at a time, and
 // talk to each other over TCP.
 type testCluster struct {
+	binTime time.Duration // of its brokers
+
 	turn    sync.Mutex // serializes proposals; brokers apply them under it and take their own locks
 	entries [][]byte   // guarded by turn: all committed entries after first
 	first   []byte     // guarded by turn: the founder's definitions
@@ -366,7 +368,7 @@ func (w *testCluster) settle(t testing.TB, n int) []*Broker {
 
 func (w *testCluster) open(t testing.TB, name, dir string) *Broker {
 	t.Helper()
-	b, err := Open(Options{NodeName: name, DataDir: dir, PasswordHashing: meta.HashSHA256, HandshakeTimeout: testTimeout, LoopbackUsers: []string{}, Join: w.join, Generation: w.generation})
+	b, err := Open(Options{NodeName: name, DataDir: dir, PasswordHashing: meta.HashSHA256, HandshakeTimeout: testTimeout, LoopbackUsers: []string{}, Join: w.join, Generation: w.generation, BinTime: w.binTime})
 	if err != nil {
 		t.Fatalf("open %s: %v", name, err)
 	}

@@ -32,15 +32,16 @@ type deadLetter struct {
 	from deadLetterTarget
 
 	result      attemptResult
-	got         int             // number of queues that accepted it in this attempt
-	wanted      []uint64        // at least once only: queues that it was offered to in this attempt
-	reached     []uint64        // at least once only: queues that already have it
-	redelivered bool            // a target queue may already have it
-	to          uint64          // ID of its only target queue, or 0 if it must be routed
-	checksRoute bool            // it waits for that queue only while its route leads there
-	shared      bool            // other queues than that still wait for it too
-	missing     []missingTarget // targets to retry later
-	flights     []retry.Flight  // targets whose acks are late
+	got         int               // number of queues that accepted it in this attempt
+	wanted      []uint64          // at least once only: queues that it was offered to in this attempt
+	reached     []uint64          // at least once only: queues that already have it
+	redelivered bool              // a target queue may already have it
+	to          uint64            // ID of its only target queue, or 0 if it must be routed
+	checksRoute bool              // it waits for that queue only while its route leads there
+	shared      bool              // other queues than that still wait for it too
+	untaken     undelivered.Cause // in this attempt: why no queue has it if got stays 0, or 0 if one may have it anyway
+	missing     []missingTarget   // targets to retry later
+	flights     []retry.Flight    // targets whose acks are late
 }
 
 // missingTarget is a queue that has not received a dead letter yet.
@@ -182,6 +183,7 @@ func (q *localQueue) conclude(t *batch, letters []deadLetter) {
 	defer q.mu.Unlock()
 	defer q.noteProgress(q.routedLetters())
 	q.noteStored(letters)
+	q.keepUntaken(t, letters)
 	for i := range letters {
 		if d := &letters[i]; d.done() || q.gone {
 			gone = t.finishDeadLetter(d, gone)
@@ -263,13 +265,14 @@ func (t *batch) offer(letters []deadLetter) {
 
 // addDeadLetter routes one dead letter and adds it to the batch (amqp-behaviour §5.8).
 func (t *batch) addDeadLetter(d *deadLetter) {
-	d.wanted, d.got, d.missing = nil, 0, nil
+	d.wanted, d.got, d.missing, d.untaken = nil, 0, nil, 0
 	if !d.land() {
 		return
 	}
 	d.result = lost
 	if !d.from.on { // a client has removed the exchange of an at-least-once letter
 		t.b.stats.drops.Add(undelivered.NoExchange, 1)
+		d.noteUntaken(undelivered.NoExchange)
 		return
 	}
 	payload, err := d.q.read(t.reader, d.Seq, d.Pos)
@@ -314,17 +317,23 @@ func (t *batch) addDeadLetter(d *deadLetter) {
 	}
 	if err != nil {
 		d.noteDrop(undelivered.NoExchange)
+		d.noteUntaken(undelivered.NoExchange)
 		return // no such exchange: dropped, or retried with at-least-once (amqp-behaviour §5.8)
 	}
 	t.noteIfUnroutable(d.from.exchange, &m, queues)
+	if m.taps == nil { // also if it has queues, because all of them may be full
+		d.noteUntaken(undelivered.NoRoute)
+	}
 	t.addRouted(m, slices.DeleteFunc(queues, func(q *queueRef) bool {
 		if q.prepared && !d.Undecided && handling.IsRolledBack(m.header) { // on its way back from a dead-letter queue
 			q.warnOfRollback()
+			d.noteUntaken(undelivered.RolledBack)
 			return true
 		}
 		cycle := deaths.Cycle(q.name, d.Reason.String())
 		if cycle {
 			d.noteDrop(undelivered.Cycle)
+			d.noteUntaken(undelivered.Cycle)
 		}
 		if cycle && t.fx.Trace {
 			q.traceCycle(&m)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
+	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/declare/defs"
 	"amqpd/internal/broker/declare/match"
 	"amqpd/internal/broker/peers/peer"
@@ -41,6 +42,8 @@ type followUp struct {
 	bound      []recenthistory.NewBinding // new bindings from exchanges that may keep a history
 	policiesOf []*vhost                   // virtual hosts whose policies changed
 	late       meta.Objects               // see applyLatePolicies
+	vhostFills []*bin.Fill                // of deleted virtual hosts; an element is nil if the bin has no room
+	removals   map[deleted]string         // the IDs in the bin, for the audit log
 	lsn        store.LSN
 }
 
@@ -89,7 +92,7 @@ func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 	for _, d := range todo.unbound {
 		d.endIfUnbound(t)
 	}
-	b.awaitDurable(todo.lsn)
+	b.awaitDurable(max(todo.lsn, t.keptUpTo))
 	if answer != nil {
 		answer(ready)
 	}
@@ -101,6 +104,10 @@ func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 // dropRemoved drops the messages of removed queues and exchanges. It returns the number of ready
 // messages dropped and the consumers to cancel.
 func (b *Broker) dropRemoved(t *batch, todo followUp) (ready int, consumers []*consumer) {
+	for _, fill := range todo.vhostFills {
+		t.recordDeletion(fill)
+		fill.Finish(true)
+	}
 	for _, q := range todo.queues {
 		n, ks := q.remove(t)
 		if q.delays == nil {
@@ -145,7 +152,7 @@ func (a localAgreement) propose(p proposal) (todo followUp, err error) {
 	before := a.b.state.View()
 	result, lsn, err := a.b.decide(p.command)
 	if err == nil {
-		todo = a.b.follow(p.owner, p.command, &result, lsn)
+		todo = a.b.follow(&applied{command: p.command, before: before, who: p.who, owner: p.owner}, &result, lsn)
 		a.b.changeEvents(p.who, p.command, before, &result)
 	}
 	a.b.definitions.Unlock()
@@ -229,14 +236,23 @@ func (b *Broker) complete(who Actor, c meta.Command) (meta.Command, error) {
 	return c, match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies)
 }
 
-// follow updates routers, queues and connections after a change of definitions. owner is the
-// connection that declares an exclusive queue, and command is nil if the change came from a snapshot.
+// applied is a change of definitions that has just been applied to the state.
+type applied struct {
+	command meta.Command // nil if the change came from a snapshot
+	before  *meta.View
+	// Only the node that has proposed the change knows these two.
+	who   Actor
+	owner *conn // the connection that declares an exclusive queue
+}
+
+// follow updates routers, queues and connections after a change of definitions.
 // It publishes nothing and waits only for short locks. REQUIRES definitions.
-func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, lsn store.LSN) followUp {
+func (b *Broker) follow(c *applied, result *meta.Result, lsn store.LSN) followUp {
 	t := b.acquire()
-	todo := followUp{lsn: lsn}
+	todo, command := followUp{lsn: lsn}, c.command
 	b.closeBereftOwners(command, result.Removed.Queues)
 	t.noteEnds(command, result.Removed.Queues)
+	b.beginDeletions(c, &result.Removed, &todo)
 	b.remove(&result.Removed, &todo)
 	for _, name := range result.Policies {
 		if v := b.vhost(name); v != nil {
@@ -246,7 +262,7 @@ func (b *Broker) follow(owner *conn, command meta.Command, result *meta.Result, 
 			todo.policiesOf = append(todo.policiesOf, v)
 		}
 	}
-	b.add(&result.Added, match.In(command), owner, &todo)
+	b.add(&result.Added, match.In(command), c.owner, &todo)
 	b.relocateAll(t, result.Placed) // after add, because new replicas need their policies
 	b.streams.follow(result, command == nil)
 	b.runner.Follow(result, command == nil)

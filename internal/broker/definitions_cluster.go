@@ -117,7 +117,7 @@ func (a *raftAgreement) Apply(index uint64, data []byte) any {
 	if err == nil && a.started {
 		a.noteFence(before)
 		b.logMoves(e.Command, before, &result)
-		todo = b.follow(a.owner(&e), e.Command, &result, 0)
+		todo = b.follow(a.applied(&e, before), &result, 0)
 	}
 	if p := a.answer(&e, todo, err); p == nil {
 		a.finishInBackground(todo)
@@ -136,14 +136,15 @@ func (a *raftAgreement) find(e *defs.Entry) *pendingProposal {
 	return a.waiting[e.Serial]
 }
 
-// owner returns the local connection that waits for e to declare its exclusive queue, or nil.
-func (a *raftAgreement) owner(e *defs.Entry) *conn {
+// applied describes e for Broker.follow, with what the local proposal knows if one waits for e.
+func (a *raftAgreement) applied(e *defs.Entry, before *meta.View) *applied {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	c := &applied{command: e.Command, before: before}
 	if w := a.find(e); w != nil {
-		return w.proposal.owner
+		c.who, c.owner = w.proposal.who, w.proposal.owner
 	}
-	return nil
+	return c
 }
 
 // answer stores the result for the caller that waits for e, and returns its proposal. It returns nil
@@ -173,7 +174,7 @@ func (a *raftAgreement) finishInBackground(todo followUp) {
 		a.b.workers.deletions.Add(d.endIfUnbound)
 	}
 	todo.bound, todo.policiesOf, todo.unbound = nil, nil, nil
-	if len(todo.queues)+len(todo.retired)+len(todo.replicas)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
+	if len(todo.queues)+len(todo.retired)+len(todo.replicas)+len(todo.vhostFills)+len(todo.late.Queues)+len(todo.late.Exchanges) > 0 {
 		a.b.workers.emptying.Add(func(t *batch) {
 			a.b.finish(t, todo, nil)
 		})
@@ -209,7 +210,7 @@ func (a *raftAgreement) Restore(r io.Reader) error {
 	}
 	a.noteFence(old)
 	result := meta.Diff(old, now)
-	a.finishInBackground(b.follow(nil, nil, &result, 0))
+	a.finishInBackground(b.follow(&applied{before: old}, &result, 0))
 	return nil
 }
 

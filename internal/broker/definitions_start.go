@@ -95,11 +95,15 @@ func (b *Broker) startAll() {
 	t := b.acquire()
 	defer b.release(t)
 	progress := newRecoveryProgress(b)
+	b.bin.Measure()
+	undefined := b.bin.Recovery()
+	b.store.SetKeeper(undefined.Keep)
 	for v := range b.state.View().Vhosts() {
 		b.startVhost(t, v.Name, progress)
 	}
 	b.streams.set.Load().RecoveryDone()
 	b.store.RecoveryDone()
+	undefined.Done()
 	b.streams.reading.FollowNodes(false)
 	defs.LogIgnoredPatterns(b.log, b.state.View())
 	defs.LogIgnoredValues(b.log, b.state.View())
@@ -492,7 +496,7 @@ func (b *Broker) definitionsFiles() seed.Files {
 // violations. It may be called at any time. It visits every message, so it is meant for tests and
 // diagnosis.
 func (b *Broker) Verify() error {
-	err := b.store.Verify()
+	err := errors.Join(b.store.Verify(), b.bin.Verify())
 	for d := range b.state.View().Vhosts() {
 		v := b.vhost(d.Name)
 		if v == nil {

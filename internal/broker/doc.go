@@ -48,6 +48,7 @@
 //	remote_acks                   confirms that wait for other nodes or for replicas
 //	link*, retained*, backup*     the engine's side of the parts linkrunner, retained and backup
 //	agent*, view*, events, audit  the management API's side
+//	bin*                          what goes into the bin, and the undo
 //	closed                        a cluster that is closed to clients
 //	alarm, quota                  back-pressure and limits on memory
 //	tenant*                       the quotas of virtual hosts and users

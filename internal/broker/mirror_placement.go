@@ -222,6 +222,7 @@ func (q *localQueue) depose(t *batch) {
 	}
 	t.released = append(t.released, t.fx.Release...)
 	t.fx.Reset()
+	q.endRemovals()
 	q.reportLocked()
 	q.leaveStats()
 	q.b.timers.Cancel(&q.timer)

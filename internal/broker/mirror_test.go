@@ -393,7 +393,7 @@ func TestCluster_MirrorOfADeletedQueue(t *testing.T) {
 	if q.withLeader(func(int64, *mirror.Leader, *mirror.Effects) {}) {
 		t.Error("the queue is led")
 	}
-	done := b.follow(nil, c, &result, 0)
+	done := b.follow(&applied{command: c, before: b.state.View()}, &result, 0)
 	b.definitions.Unlock()
 	batch := b.acquire()
 	defer b.release(batch)

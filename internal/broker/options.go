@@ -59,6 +59,8 @@ type Options struct {
 	Fatal               func(error)          // called when the node cannot go on, as when its store cannot be written; os.Exit(1)
 	FS                  disk.FS              // file system of the data directory, for tests; the operating system's
 
+	BinTime time.Duration // for which removed messages stay in the bin; no bin
+
 	HoldUpgrade bool // use only what the previous release has, until Broker.FinalizeUpgrade
 
 	DefinitionsText  []byte // content of Definitions, if the caller has already fetched it

@@ -147,13 +147,14 @@ type localQueue struct {
 
 	led *ledStream // nil unless it is a stream, whose core stays empty
 
-	mu      sync.Mutex
-	core    *queue.Queue // guarded by mu
-	letters letterState
-	headers *handling.Rules // guarded by mu: nil if the queue reads none
-	repair  *repair         // guarded by mu: damaged messages being fetched from replicas, or nil
-	cold    *coldRead       // guarded by mu: nil unless messages are being read from the disk
-	behind  []*consumer     // guarded by mu: consumers to wake once their chosen deliveries are written
+	mu       sync.Mutex
+	core     *queue.Queue // guarded by mu
+	letters  letterState
+	headers  *handling.Rules // guarded by mu: nil if the queue reads none
+	repair   *repair         // guarded by mu: damaged messages being fetched from replicas, or nil
+	cold     *coldRead       // guarded by mu: nil unless messages are being read from the disk
+	removals *removals       // guarded by mu: nil unless it is putting messages into the bin
+	behind   []*consumer     // guarded by mu: consumers to wake once their chosen deliveries are written
 	// publishing is set during publishLocked. A batch has a limited size, so consumers need not pause
 	// for its deliveries to be written. Guarded by mu.
 	publishing      bool
@@ -361,6 +362,9 @@ func (q *localQueue) offer(t *batch, m *batchMessage, as *queue.Message) {
 	}
 	if outcome == queue.Absorbed { // the confirm vouches for an earlier entry, which may not be on disk yet
 		m.logged = m.logged || q.durable || q.leader != nil
+		if m.deadLetter != nil { // the queue has it already, so it is not for the bin
+			m.deadLetter.untaken = 0
+		}
 		if m.ch != nil && m.ch.c.agent != nil && !handling.Decides(as.Role) {
 			m.ch.c.agent.duplicateIn = append(m.ch.c.agent.duplicateIn, q.name)
 		}
@@ -556,13 +560,11 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	for _, c := range t.fx.Cancelled {
 		consumers = append(consumers, c.Owner.(*consumer))
 	}
-	t.perform(q)
+	q.dropRemains(t, rest)
 	if q.led != nil {
 		q.led.log.Delete()
-	} else if q.durable || q.leader != nil {
-		q.b.store.DropQueue(q.core.ID())
 	}
-	releaseRemains(q.b, rest)
+	q.endRemovals()
 	q.endLeader(t)
 	q.dropDeadLetters(t)
 	q.dropRepairs()

@@ -84,6 +84,9 @@ func (q *localQueue) retire(t *batch) (ready int, consumers []*consumer) {
 		consumers = append(consumers, c.Owner.(*consumer))
 	}
 	q.deleteScheduled = false
+	if q.removals != nil {
+		t.recordDeletion(q.removals.deletion)
+	}
 	q.drainRetired(t)
 	return ready, consumers
 }
@@ -98,7 +101,7 @@ func (q *localQueue) drainRetired(t *batch) {
 		t.fx.Delete = true
 	case q.listUnnoted(t):
 	default:
-		q.noteDeleted(q.core.Purge(t.now, &t.fx))
+		q.noteDeleted(q.purgeRetired(t))
 	}
 	t.perform(q)
 }

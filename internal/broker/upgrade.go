@@ -70,6 +70,7 @@ func (b *Broker) FinalizeUpgrade(who Actor) error {
 		const why = "the hold has ended, but the node cannot record that in its data directory; see its log, and repeat the command"
 		return &meta.Error{Err: meta.ErrInUse, Kind: "node", Why: why}
 	}
+	b.bin.Measure()
 	return err
 }
 
@@ -107,7 +108,13 @@ func (s upgradeStart) alone() {
 }
 
 // finalize implements peer.Options.Finalize.
-func (s upgradeStart) finalize() error { return s.b.store.Finalize() }
+func (s upgradeStart) finalize() error {
+	err := s.b.store.Finalize()
+	if err == nil {
+		s.b.binFormat.Store(true)
+	}
+	return err
+}
 
 // features implements cluster.Config.MoreFeatures.
 func (s upgradeStart) features(members []cluster.Member) []string {

@@ -18,6 +18,7 @@ import (
 type vhost struct {
 	b      *Broker
 	name   string
+	birth  uint64 // see meta.Vhost
 	router *exchange.Router
 	// epoch counts queue deletions, which invalidate cached routes without changing the router.
 	epoch    atomic.Uint64
@@ -46,6 +47,9 @@ type vhost struct {
 
 func newVhost(b *Broker, name string) *vhost {
 	v := &vhost{b: b, name: name, router: exchange.NewRouter(), queues: make(map[string]*queueRef), applying: make(chan struct{}, 1)}
+	if d, exists := b.state.View().Vhost(name); exists {
+		v.birth = d.Birth
+	}
 	v.histories = recenthistory.Set{Vhost: name, Router: v.router, Store: b.store, Node: b.node, Host: historyHost{b}, Failures: &b.peers.noHistoryFrom}
 	v.router.UseQueues(v.queueNamed)
 	v.router.UseLocality(func(queue string) bool { return v.local(queue) != nil })

@@ -32,6 +32,7 @@ func (c *Config) BrokerOptions() broker.Options {
 		NodeName:         c.NodeName,
 		Generation:       c.Generation,
 		HoldUpgrade:      c.holdUpgrade,
+		BinTime:          c.binTime,
 		DataDir:          c.DataDir,
 		Sync:             c.sync,
 		SegmentSize:      int(c.segmentSize),

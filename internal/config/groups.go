@@ -12,7 +12,7 @@ var Groups = []struct{ Title, prefixes string }{
 	{"MQTT", "mqtt- web-mqtt-"},
 	{"STOMP", "stomp- web-stomp-"},
 	{"Links", "static-shovels shovel- link- parameter-"},
-	{"Queues and storage", "default-queue-type queue- classic-queue- quorum-queue- relaxed-quorum- sync segment-size"},
+	{"Queues and storage", "default-queue-type queue- classic-queue- quorum-queue- relaxed-quorum- sync segment-size bin-time"},
 	{"Limits", "memory- disk-free-limit max-"},
 	{"New virtual hosts", "default-vhost-"},
 	{"Cluster", "cluster-"},

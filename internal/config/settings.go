@@ -21,11 +21,12 @@ import (
 
 // Config holds one node's parsed settings. Only the settings table writes its fields.
 type Config struct {
-	DataDir       string         // the directory for all of the node's data
-	NodeName      string         // name@host
-	Definitions   string         // a definitions file, a directory of them, a URL, or ""
-	skipUnchanged bool           // import them only when they have changed
-	lenient       bool           // skip unsupported definitions
+	DataDir       string // the directory for all of the node's data
+	NodeName      string // name@host
+	Definitions   string // a definitions file, a directory of them, a URL, or ""
+	skipUnchanged bool   // import them only when they have changed
+	lenient       bool   // skip unsupported definitions
+	binTime       time.Duration
 	holdUpgrade   bool           // keep the way back to the previous release open
 	first         broker.Default // what the first start creates
 	ResetUser     bool           // every start restores the user of first
@@ -571,6 +572,12 @@ var nodeRows = []setting{
 		doc:     "time that consumers keep their messages after a quorum queue's leader has lost their node, by a partition or a crash; 0 requeues them at once",
 		rabbit:  rabbitKeys{keys: "consumer_disconnected_timeout", text: rabbitconf.Each(rabbitconf.Longest)},
 		set:     into(func(c *Config) *time.Duration { return &c.disconnectedTimeout }, parse.Duration(0, 365*24*time.Hour)),
+	},
+	{
+		key: "bin-time", kind: "duration", def: "24h",
+		changes: immediately,
+		doc:     "time for which purged and deleted messages stay in the node's bin, from which amqpd undo brings them back; 0 turns the bin off, and empties it",
+		set:     into(func(c *Config) *time.Duration { return &c.binTime }, parse.Duration(0, 365*24*time.Hour)),
 	},
 	{
 		key: "consumer-timeout", kind: "duration", def: "30m",

@@ -63,6 +63,16 @@ func (q *Queue) DeclaredName() string {
 // Retired reports whether the queue has ended for clients, and exists only for its dead letters.
 func (q *Queue) Retired() bool { return q.DeclaredName() != q.Name }
 
+// Redeclared returns the definition with which the queue can be declared again after it has ended.
+func (q *Queue) Redeclared() Queue {
+	again := *q
+	again.ID, again.Name = 0, q.DeclaredName()
+	if q.Retired() {
+		again.Arguments = q.Arguments.Without(retiredArgument).Without(owedArgument)
+	}
+	return again
+}
+
 // OwedBefore returns a sequence number above those of a retired queue's dead letters. It is 0 if the queue was retired
 // without its leader, or by one that could not tell.
 func (q *Queue) OwedBefore() uint64 {

@@ -63,6 +63,7 @@ const (
 	FeatureClosing         // meta.ClosedParameter
 	FeatureAfter090        // the node is newer than 0.9.0, and understands what that release does not between nodes
 	FeatureClassicReplicas // meta.MirrorQueues, and a default number of replicas in the declare of a classic queue
+	FeatureBin             // removed messages stay in the store, under a number that 0.9.0 would drop
 )
 
 // SharedSessions is the name of FeatureSharedSessions.
@@ -117,6 +118,7 @@ var featureNames = [...]string{
 	FeatureClosing:         "closing",
 	FeatureAfter090:        "after-0.9.0",
 	FeatureClassicReplicas: "classic-replicas",
+	FeatureBin:             "bin",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

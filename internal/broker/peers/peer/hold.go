@@ -30,6 +30,7 @@ type Protection struct {
 // need no hold.
 var Held = []Protection{
 	{FeatureClassicReplicas, "Durable classic queues are mirrored without a policy, if classic-queue-replicas asks for that."},
+	{FeatureBin, "Purged and deleted messages stay in the bin, and amqpd undo brings them back."},
 }
 
 // heldEarlier lists the features whose records release 0.6.0 misreads. That release opens the same format as 0.7.0, so only

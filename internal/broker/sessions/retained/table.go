@@ -231,10 +231,10 @@ func (x *Table) Stop() {
 	x.wills.worker.Stop()
 }
 
-// BeforeChange prepares the definitions for the deletion of a virtual host that may have entries, so that
-// a new one of its name does not inherit them. A witness cannot know whether it has.
+// BeforeChange prepares the definitions for the deletion of a virtual host, so that a new one of its name
+// inherits neither its entries in this table nor its removals in the bins.
 func (x *Table) BeforeChange(c meta.Command) error {
-	if _, deletes := c.(meta.DeleteVhost); !deletes || !x.active.Load() && !x.node.Witness() || x.node.View().CountsBirths() {
+	if _, deletes := c.(meta.DeleteVhost); !deletes || x.node.View().CountsBirths() {
 		return nil
 	}
 	if !x.node.Allows(peer.FeatureMQTT) {

@@ -54,7 +54,7 @@ func (f *Files) Sizes(dir string) map[string]int64 {
 		}
 		return nil
 	})
-	f.volume = measureVolume(dir)
+	f.volume = MeasureVolume(dir)
 	f.staleAt = began.Add(max(minAge, ageFactor*time.Since(began)))
 	return f.sizes
 }
@@ -81,7 +81,8 @@ func (f *Files) Expire() {
 	f.staleAt = time.Time{}
 }
 
-func measureVolume(dir string) Volume {
+// MeasureVolume returns the size of the volume that has a directory, or the zero Volume if that is not known.
+func MeasureVolume(dir string) Volume {
 	var s syscall.Statfs_t
 	if syscall.Statfs(dir, &s) != nil {
 		return Volume{}

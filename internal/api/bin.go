@@ -1,0 +1,72 @@
+package api
+
+import "time"
+
+// RemovalReason says how messages have come into the bin. The values are stored, and are part of the HTTP API.
+type RemovalReason string
+
+// The reasons.
+const (
+	Purged       RemovalReason = "purged"
+	Discarded    RemovalReason = "discarded"     // an operator has chosen the messages, and deleted them
+	Deleted      RemovalReason = "deleted"       // their queue, stream, delayed exchange or virtual host was deleted
+	LimitLowered RemovalReason = "limit-lowered" // a new length limit has dropped them at once
+	DeadLetters  RemovalReason = "dead-letters"  // they are dead letters that no queue took
+	Undefined    RemovalReason = "undefined"     // a starting node had them, but their queue no longer exists
+)
+
+// RemovedKind is the type of object from which a removal has taken its messages. The values are stored too.
+type RemovedKind string
+
+// The kinds. Those of a queue and an exchange are also the words that permissions use.
+const (
+	RemovedQueue    RemovedKind = "queue"
+	RemovedExchange RemovedKind = "exchange" // a delayed exchange
+	RemovedVhost    RemovedKind = "vhost"
+)
+
+// Removal is an item of GET /api/bin.
+type Removal struct {
+	ID     string        `json:"id"`
+	Reason RemovalReason `json:"reason"`
+	Kind   RemovedKind   `json:"kind"`
+	// Vhost and Queue are "" for the reason Undefined. Queue is the exchange's name for a delayed exchange, and "" for a virtual host.
+	Vhost    string `json:"vhost"`
+	Queue    string `json:"queue"`
+	Messages int64  `json:"messages"`
+	Bytes    int64  `json:"bytes"` // of the bodies
+
+	User  string    `json:"user"` // who asked for the removal, or "" if that is not known
+	At    time.Time `json:"at"`   // of its newest messages
+	Until time.Time `json:"until"`
+	Nodes []string  `json:"nodes"` // that keep it
+
+	// Incomplete means that a crash or a failover has interrupted the removal, so the bin has only some of its messages.
+	Incomplete bool `json:"incomplete"`
+	// VhostReplaced means that the virtual host was deleted since, and that its name now belongs to a new one.
+	VhostReplaced bool `json:"vhost_replaced"`
+}
+
+// Undone is the result of POST /api/bin/{id}/undo.
+type Undone struct {
+	Returned int64 `json:"returned"` // messages that are back in a queue
+	Expired  int64 `json:"expired"`  // those of Returned whose TTL had run out, so that their queue expires them at once
+	Damaged  int64 `json:"damaged"`  // messages that could not be read
+	Declared int   `json:"declared"` // queues, bindings and other definitions that were missing
+
+	// Left counts the messages that are still in the bin, and Problems says why the undo is not complete. It can be repeated.
+	Left     int64    `json:"left"`
+	Problems []string `json:"problems"`
+	// Skipped describes the bindings that could not be brought back.
+	Skipped []string `json:"skipped"`
+	// Permissions are those that a virtual host had. The undo has not granted them.
+	Permissions []FormerPermission `json:"permissions"`
+}
+
+// FormerPermission is what a user was allowed to do in a deleted virtual host.
+type FormerPermission struct {
+	User      string `json:"user"`
+	Configure string `json:"configure"`
+	Write     string `json:"write"`
+	Read      string `json:"read"`
+}

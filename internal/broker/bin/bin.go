@@ -1,0 +1,283 @@
+package bin
+
+import (
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"amqpd/internal/api"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/broker/peers/peer"
+	"amqpd/store"
+)
+
+// Host is the broker, as far as the bin needs it.
+type Host interface {
+	// Now returns the steady time in Unix milliseconds.
+	Now() int64
+	// Bounds measures how much the bin may hold now. It may make system calls.
+	Bounds() Bounds
+	// LeaderOf returns the ID of the node that leads a target, or why the target cannot take messages now.
+	LeaderOf(to Target) (node string, err error)
+	// Return adds messages to a target that this node leads, in order, and waits until they are as safe as confirmed ones.
+	Return(to Target, list []archive.Message) Outcome
+}
+
+// Bin is the bin of one node. It is safe for concurrent use.
+type Bin struct {
+	node  *peer.Node
+	host  Host
+	store *store.Store
+	wake  chan struct{} // capacity 1; see Review
+
+	notKept atomic.Uint64
+
+	mu       sync.Mutex
+	next     uint64 // the sequence number of the next entry
+	removals map[string]*removal
+	used     usage
+	bounds   Bounds // as last measured
+}
+
+// removal is this node's share of a removal. Bin.mu guards all fields but undoing.
+type removal struct {
+	id      string
+	parts   []*part // never shrinks, so that an undo can name a part by its index
+	byName  map[Target]*part
+	used    usage
+	last    int64 // the time of its newest messages
+	undos   int   // calls of GiveBack that have not returned
+	dropped bool  // it is no longer in Bin.removals
+
+	undoing sync.Mutex // held during a call of GiveBack
+}
+
+// part has the messages that a removal has taken from one queue or delayed exchange. Bin.mu guards all fields but Record.
+type part struct {
+	Record
+	of     *removal
+	blocks []*block // oldest first
+	used   usage
+	stored store.Entry // of the record; its Seq is 0 while the record is only in memory
+
+	fills []*Fill // those that are open, and those that have ended unconfirmed
+	doubt doubt
+	// undone means that an undo has declared the part's definitions, and has given back all its blocks so far.
+	undone bool
+}
+
+// usage is what a block, a part, a removal or the bin holds.
+type usage struct {
+	messages  int64
+	transient int64 // those of the messages that are not in the log
+	bodies    int64 // bytes of their bodies
+	records   int64 // bytes of records
+	stored int64 // the number of records that are in the store
+	memory    int64 // bytes of records and packed entries
+}
+
+// messageOverhead stands for the bytes that a message has on disk besides its body, which an entry does not know.
+const messageOverhead = 128
+
+func (u usage) onDisk() int64 { return u.bodies + u.messages*messageOverhead + u.records }
+
+func (u *usage) add(v usage, sign int64) {
+	u.messages += sign * v.messages
+	u.transient += sign * v.transient
+	u.bodies += sign * v.bodies
+	u.stored += sign * v.stored
+	u.records += sign * v.records
+	u.memory += sign * v.memory
+}
+
+// count adds v to the usage of a part and of all that contains the part. REQUIRES mu.
+func (b *Bin) count(p *part, v usage, sign int64) {
+	p.used.add(v, sign)
+	p.of.used.add(v, sign)
+	if !p.of.dropped {
+		b.used.add(v, sign)
+	}
+}
+
+// partMemory estimates the memory of a part without its definitions.
+const partMemory = 600
+
+// partFor returns the part that a record describes, and creates the part if necessary. REQUIRES mu.
+func (b *Bin) partFor(r *Record) *part {
+	x := b.removals[r.ID]
+	if x == nil {
+		x = &removal{id: r.ID, byName: map[Target]*part{}}
+		b.removals[r.ID] = x
+	}
+	x.last = max(x.last, r.At)
+	name := Target{Kind: r.Kind, Name: r.Name}
+	p := x.byName[name]
+	if p == nil {
+		p = &part{Record: *r, of: x}
+		x.parts, x.byName[name] = append(x.parts, p), p
+		size := int64(len(r.Definitions) + partMemory)
+		b.count(p, usage{records: size, memory: size}, 1)
+	}
+	return p
+}
+
+// isSpent reports whether the removal has nothing left that an undo could bring back. REQUIRES Bin.mu.
+func (x *removal) isSpent() bool {
+	return x.used.messages == 0 && x.undos == 0 && !slices.ContainsFunc(x.parts, func(p *part) bool {
+		return p.isFilling() || (p.hasDefinitions() && !p.undone)
+	})
+}
+
+// dropIfSpent drops a removal that has nothing left.
+func (b *Bin) dropIfSpent(x *removal) {
+	b.mu.Lock()
+	isSpent := x.isSpent() && b.unlist(x)
+	b.mu.Unlock()
+	if isSpent {
+		b.erase(x)
+	}
+}
+
+// unlist takes a removal out of the bin. If it returns true, the caller must call erase. REQUIRES mu.
+func (b *Bin) unlist(x *removal) bool {
+	if x.dropped {
+		return false
+	}
+	delete(b.removals, x.id)
+	b.used.add(x.used, -1)
+	x.dropped = true
+	return true
+}
+
+// erase settles and releases all that an unlisted removal has. The records go last, so that a crash leaves no block without one.
+func (b *Bin) erase(x *removal) {
+	for _, p := range x.parts {
+		b.mu.Lock()
+		blocks := slices.Clone(p.blocks)
+		b.mu.Unlock()
+		for _, k := range blocks {
+			b.takeFrom(p, k, everyEntry)
+		}
+		b.mu.Lock()
+		record, notes := p.stored, []uint64{p.doubt.note}
+		for _, f := range p.fills {
+			notes = append(notes, f.note)
+		}
+		b.mu.Unlock()
+		b.settle(append(notes, record.Seq)...)
+		if record.Seq != 0 {
+			b.store.Release(record.Pos)
+		}
+	}
+}
+
+// Forget durably erases this node's share of a removal, and returns its number of messages.
+func (b *Bin) Forget(id string) (messages int64) {
+	b.mu.Lock()
+	x := b.removals[id]
+	if x != nil {
+		messages = x.used.messages
+		b.unlist(x)
+	}
+	b.mu.Unlock()
+	if x != nil {
+		b.erase(x)
+	}
+	b.store.Wait(b.store.End())
+	return messages
+}
+
+// Share is one node's share of a removal, for a list.
+type Share struct {
+	// Record is that of the removal's first part, or of the virtual host. A list leaves out the definitions.
+	Record
+	Messages, Bytes int64
+	Last            int64 // the time of its newest messages
+	Until           int64 // when the node drops it at the latest
+	Incomplete      bool  // a failure has interrupted the removal, and some of its messages did not reach the bin
+	// Declares has the definitions of all parts. Only Find returns them.
+	Declares [][]byte
+}
+
+// share describes a removal. REQUIRES mu.
+func (b *Bin) share(x *removal) Share {
+	s := Share{Record: x.parts[0].Record, Messages: x.used.messages, Bytes: x.used.bodies, Last: x.last, Until: x.last + b.bounds.Time}
+	s.Definitions, s.Permissions = nil, nil
+	if s.InVhost {
+		s.Kind, s.Name = api.RemovedVhost, ""
+	}
+	for _, p := range x.parts {
+		for _, f := range p.fills {
+			missing := max(f.expected.Messages-f.added, 0)
+			if f.isOpen {
+				s.Messages += missing
+			}
+			s.Incomplete = s.Incomplete || (!f.isOpen && missing > 0)
+		}
+	}
+	return s
+}
+
+// List returns this node's shares of all removals.
+func (b *Bin) List() []Share {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	list := make([]Share, 0, len(b.removals))
+	for _, x := range b.removals {
+		s := b.share(x)
+		if s.Messages > 0 || s.hasDefinitions() || s.InVhost {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// Find is List for one removal, with its definitions.
+func (b *Bin) Find(id string) []Share {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	x := b.removals[id]
+	if x == nil {
+		return nil
+	}
+	s := b.share(x)
+	for _, p := range x.parts {
+		s.Declares = append(s.Declares, p.Definitions)
+		s.Permissions = append(s.Permissions, p.Permissions...)
+	}
+	return []Share{s}
+}
+
+// Stats has the totals of one node's bin.
+type Stats struct {
+	Removals, Messages int64
+	Bytes              int64 // on disk, estimated
+	// NotKept counts the messages that found no room in the bin, or that left it for lack of room.
+	NotKept uint64
+	// References is how many references of the store the bin holds: one for each message, and one for each stored record.
+	References int64
+}
+
+// Stats returns the current totals.
+func (b *Bin) Stats() Stats {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return Stats{
+		Removals: int64(len(b.removals)), Messages: b.used.messages, Bytes: b.used.onDisk(), NotKept: b.notKept.Load(),
+		References: b.used.messages + b.used.stored,
+	}
+}
+
+// noteNotKept counts and logs messages for which the bin has no room. A node that is short of room is so for a while, so only
+// one warning is logged for many removals.
+func (b *Bin) noteNotKept(r *Record, messages int64) {
+	if messages == 0 {
+		return
+	}
+	b.notKept.Add(uint64(messages))
+	const text = "the bin has no room for removed messages, so that removal cannot be undone"
+	if b.node.MayWarn(0, text) {
+		b.node.Log().Warn(text, slog.String("vhost", r.Vhost), slog.String("queue", r.Name), slog.Int64("messages", messages))
+	}
+}

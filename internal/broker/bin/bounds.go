@@ -1,0 +1,262 @@
+package bin
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"amqpd/internal/api"
+	"amqpd/internal/plumbing/tick"
+	"amqpd/store"
+)
+
+// Bounds says how much the bin may hold. With the zero value it holds nothing.
+type Bounds struct {
+	Time         int64 // milliseconds for which a removal stays
+	Disk, Memory int64 // bytes
+	// NoTransient is set during a memory alarm, because transient messages take memory.
+	NoTransient bool
+}
+
+const (
+	// maxRemovals bounds the number of removals. Choosing which to evict visits all of them, so a hundred go at a time.
+	maxRemovals   = 10_000
+	evictedAtOnce = 100
+	// maxLetterBytes bounds the dead letters of one queue, which may keep coming for weeks.
+	maxLetterBytes = 64 << 20
+	// fastestWrites is the bytes per second by which the free space is assumed to shrink at most.
+	fastestWrites = 2 << 30
+	shortestPause = 50 * time.Millisecond
+)
+
+// DiskRoom returns how many bytes the bin may hold on a volume. limit is the free space at which the disk alarm begins, and
+// total is 0 if the volume's size is unknown.
+//
+// The bin takes no more than is still free above that limit, so it shrinks as the disk fills, and is empty before the alarm. People
+// also purge a queue to silence an alert of their own, so on a volume that is over three quarters full the bin keeps little.
+func DiskRoom(free, limit, total int64) int64 {
+	room := max(free-limit, 0)
+	if free < total/4 {
+		return min(room, total/100)
+	}
+	return room
+}
+
+func (l Bounds) allow(u usage) bool { return u.onDisk() <= l.Disk && u.memory <= l.Memory }
+
+// isOverBounds reports whether something must be evicted. REQUIRES mu.
+func (b *Bin) isOverBounds() bool {
+	return len(b.removals) > maxRemovals || !b.bounds.allow(b.used) || (b.bounds.NoTransient && b.used.transient > 0)
+}
+
+func (p *part) hasTooManyLetters() bool {
+	return p.Reason == api.DeadLetters && p.used.onDisk() > maxLetterBytes
+}
+
+// Review makes Run apply the bounds now. It does not block.
+func (b *Bin) Review() {
+	select {
+	case b.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Measure updates the bounds that decide about new removals. It evicts nothing.
+func (b *Bin) Measure() {
+	bounds := b.host.Bounds()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.bounds = bounds
+}
+
+// Run keeps the bin within its bounds, until done is closed.
+func (b *Bin) Run(done <-chan struct{}) {
+	for {
+		b.Measure()
+		b.enforce()
+		select {
+		case <-b.wake:
+		case <-time.After(b.pause()):
+		case <-done:
+			return
+		}
+	}
+}
+
+// pause returns a time in which publishers cannot fill the disk up to its alarm.
+func (b *Bin) pause() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.used.messages == 0 || b.bounds.Disk >= fastestWrites {
+		return tick.Until(time.Second)
+	}
+	return max(time.Duration(b.bounds.Disk)*time.Second/fastestWrites, shortestPause)
+}
+
+// enforce drops what is too old, and then evicts what does not fit.
+func (b *Bin) enforce() {
+	var expired, ageing []*removal
+	now := b.host.Now()
+	b.mu.Lock()
+	bounds := b.bounds
+	for _, x := range b.removals {
+		switch {
+		case bounds.Time == 0 || now >= x.last+bounds.Time || x.isSpent():
+			b.unlist(x)
+			expired = append(expired, x)
+		case x.parts[0].Reason == api.DeadLetters || (bounds.NoTransient && x.used.transient > 0):
+			ageing = append(ageing, x)
+		}
+	}
+	b.mu.Unlock()
+	for _, x := range sorted(expired) {
+		b.erase(x)
+	}
+	for _, x := range sorted(ageing) {
+		b.trimLetters(x, now-bounds.Time)
+		if bounds.NoTransient {
+			b.dropTransient(x)
+		}
+		b.dropIfSpent(x)
+	}
+	for _, c := range chooseEvicted(b.candidates(), bounds) {
+		b.evict(c.removal)
+	}
+}
+
+// sorted orders removals by ID, so that what the bin writes does not depend on the order of a map.
+func sorted(list []*removal) []*removal {
+	slices.SortFunc(list, func(a, b *removal) int { return cmp.Compare(a.id, b.id) })
+	return list
+}
+
+// trimLetters drops a queue's oldest dead letters, if those are from before a time or exceed maxLetterBytes.
+func (b *Bin) trimLetters(x *removal, before int64) {
+	for {
+		b.mu.Lock()
+		p := x.parts[0]
+		var oldest *block
+		if p.Reason == api.DeadLetters && len(p.blocks) > 0 {
+			oldest = p.blocks[0]
+		}
+		isFull := p.hasTooManyLetters()
+		b.mu.Unlock()
+		switch {
+		case oldest != nil && oldest.at <= before:
+			b.takeFrom(p, oldest, everyEntry)
+		case oldest != nil && isFull:
+			b.noteNotKept(&p.Record, b.takeFrom(p, oldest, everyEntry))
+		default:
+			return
+		}
+	}
+}
+
+func (b *Bin) dropTransient(x *removal) {
+	b.mu.Lock()
+	parts := x.parts
+	b.mu.Unlock()
+	for _, p := range parts {
+		b.mu.Lock()
+		blocks := slices.DeleteFunc(slices.Clone(p.blocks), func(k *block) bool { return k.used.transient == 0 })
+		b.mu.Unlock()
+		for _, k := range blocks {
+			b.noteNotKept(&p.Record, b.takeFrom(p, k, func(e *store.Entry) bool { return e.Pos.Transient() }))
+		}
+	}
+}
+
+func (b *Bin) evict(x *removal) {
+	b.mu.Lock()
+	wasListed, messages, first := b.unlist(x), x.used.messages, x.parts[0]
+	b.mu.Unlock()
+	if wasListed {
+		b.noteNotKept(&first.Record, messages)
+		b.erase(x)
+	}
+}
+
+// candidate is a copy of what chooseEvicted needs of a removal, because that function runs without the lock.
+type candidate struct {
+	removal   *removal
+	id        string
+	used      usage
+	at        int64
+	vhost     string
+	isLetters bool
+	crowd     int // see sortByCrowding
+}
+
+// candidates returns all removals if some must go, and otherwise none.
+func (b *Bin) candidates() (all []candidate) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.removals) <= maxRemovals && b.bounds.allow(b.used) {
+		return nil
+	}
+	all = make([]candidate, 0, len(b.removals))
+	for _, x := range b.removals {
+		first := x.parts[0]
+		all = append(all, candidate{removal: x, id: x.id, used: x.used, at: first.At, vhost: first.Vhost, isLetters: first.Reason == api.DeadLetters})
+	}
+	return all
+}
+
+// chooseEvicted returns the removals that must go so that the others fit.
+//
+// A removal that is too large by itself goes first, and so pushes nothing out. Dead letters follow. After those, the virtual
+// host and hour with the most removals loses its smallest one. So a test suite that purges all day evicts its own removals, and
+// not yesterday's mistake.
+func chooseEvicted(all []candidate, bounds Bounds) (evicted []candidate) {
+	most := maxRemovals
+	if len(all) > maxRemovals {
+		most -= evictedAtOnce
+	}
+	var used usage
+	for _, c := range all {
+		used.add(c.used, 1)
+	}
+	fits := func() bool { return len(all)-len(evicted) <= most && bounds.allow(used) }
+	evict := func(c candidate) {
+		evicted = append(evicted, c)
+		used.add(c.used, -1)
+	}
+	slices.SortFunc(all, func(a, b candidate) int {
+		return cmp.Or(cmp.Compare(a.used.onDisk(), b.used.onDisk()), cmp.Compare(a.at, b.at), cmp.Compare(a.id, b.id))
+	})
+	var letters, others []candidate
+	for _, c := range all {
+		switch {
+		case !bounds.allow(c.used):
+			evict(c)
+		case c.isLetters:
+			letters = append(letters, c)
+		default:
+			others = append(others, c)
+		}
+	}
+	for i := 0; i < len(letters) && !fits(); i++ {
+		evict(letters[i])
+	}
+	sortByCrowding(others)
+	for i := 0; i < len(others) && !fits(); i++ {
+		evict(others[i])
+	}
+	return evicted
+}
+
+// sortByCrowding takes candidates that are sorted by size, and puts them into the order in which they are evicted. The crowd of
+// a candidate is the number of removals that its virtual host and hour still have when all their smaller ones are gone.
+func sortByCrowding(list []candidate) {
+	type hour struct {
+		vhost  string
+		number int64
+	}
+	counts := map[hour]int{}
+	for i := range slices.Backward(list) {
+		key := hour{list[i].vhost, list[i].at / time.Hour.Milliseconds()}
+		counts[key]++
+		list[i].crowd = counts[key]
+	}
+	slices.SortStableFunc(list, func(a, b candidate) int { return cmp.Or(cmp.Compare(b.crowd, a.crowd), cmp.Compare(a.at, b.at)) })
+}

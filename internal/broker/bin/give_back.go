@@ -1,0 +1,311 @@
+package bin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"amqpd/internal/api"
+	"amqpd/internal/api/archive"
+	"amqpd/internal/broker/queues/handling"
+	"amqpd/internal/message"
+	"amqpd/store"
+)
+
+// An undo works in steps. A step reads a part's oldest messages, passes them to the leader of their target, and takes them out
+// of the bin once they are confirmed there. So an interrupted undo goes on with what is left. A crash between the confirm and
+// the settlement repeats one step. For that case a step first notes in the store which messages it is about to return.
+
+const (
+	stepMessages = 4096
+	stepBytes    = 4 << 20
+	// callTime is the time after which GiveBack begins no further step, so that its caller can stop or show progress.
+	callTime = time.Second
+	// patience is how long a target may take nothing before the undo leaves the rest in the bin. Consumers may make room in
+	// that time, and a queue that has just been declared gets its replicas.
+	patience   = 3 * time.Second
+	retryPause = 200 * time.Millisecond
+)
+
+// leftMeanwhile is the problem of an undo that cannot know whether all messages have returned.
+const leftMeanwhile = "the removal has left the bin meanwhile: somebody else has undone or forgotten it, or the node needed the room"
+
+// Target names a queue or a delayed exchange.
+type Target struct {
+	Vhost string
+	Birth uint64 // of the virtual host, as the user was checked against it
+	Kind  api.RemovedKind
+	Name  string
+}
+
+// Outcome is the result of returning some messages to their target.
+type Outcome struct {
+	Stored  int    // the target has so many of the first messages
+	Unknown bool   // it may have more of them
+	Problem string // why it has not taken all, or ""
+}
+
+// doubt says which of a part's messages an interrupted step may have returned.
+type doubt struct {
+	note uint64 // 0 if the part is not in the store
+	upTo uint64 // a sequence number, or 0
+}
+
+// Request asks a node to go on with its share of an undo.
+type Request struct {
+	ID    string
+	Vhost string
+	Birth uint64
+	To    string // the queue that gets the messages, or "" for those that they came from
+	From  Cursor
+}
+
+// Cursor is how far the undo has come on one node. The zero value is the beginning.
+type Cursor struct {
+	Part int
+	// Before keeps out the dead letters that have arrived since the undo began. They may be the returned ones, whose
+	// exchange is still missing.
+	Before uint64
+}
+
+// Progress is the result of one call of GiveBack.
+type Progress struct {
+	Returned int64
+	Expired  int64    // those of Returned whose deadline had passed
+	Damaged  int64    // messages that could not be read, and are dropped
+	Left     int64    // messages that stay in the bin because of Problems
+	Problems []string // one for each part that has kept messages
+	Next     Cursor
+	Done     bool
+}
+
+// GiveBack returns messages for about callTime. The caller has declared the removal's definitions, and repeats the call until
+// the result says Done.
+func (b *Bin) GiveBack(r Request) (result Progress) {
+	b.mu.Lock()
+	x := b.removals[r.ID]
+	if x == nil {
+		b.mu.Unlock()
+		return Progress{Done: true, Problems: []string{leftMeanwhile}}
+	}
+	x.undos++
+	result.Next = Cursor{Part: r.From.Part, Before: cmp.Or(r.From.Before, b.next)}
+	b.mu.Unlock()
+	x.undoing.Lock()
+	defer x.undoing.Unlock()
+	u := undo{b: b, request: r, result: &result, reader: b.store.NewReader(), deadline: time.Now().Add(callTime)}
+	for {
+		b.mu.Lock()
+		parts := x.parts
+		b.mu.Unlock()
+		result.Done = result.Next.Part >= len(parts)
+		if result.Done || !u.giveBack(parts[result.Next.Part]) {
+			break
+		}
+		result.Next.Part++
+	}
+	b.mu.Lock()
+	x.undos--
+	result.Done = result.Done || x.isSpent()
+	b.mu.Unlock()
+	b.dropIfSpent(x)
+	b.store.Wait(b.store.End())
+	return result
+}
+
+// undo is the state of one call of GiveBack.
+type undo struct {
+	b        *Bin
+	request  Request
+	result   *Progress
+	reader   *store.Reader
+	deadline time.Time
+}
+
+// giveBack returns a part's messages, and reports whether the undo is finished with that part.
+func (u *undo) giveBack(p *part) bool {
+	b := u.b
+	for progressed := time.Now(); ; {
+		entries, isFilling := u.peek(p)
+		outcome := Outcome{}
+		if len(entries) > 0 {
+			outcome = u.step(p, entries)
+		}
+		isStalled := outcome.Stored == 0 && (time.Since(progressed) >= patience || b.node.Context().Err() != nil)
+		switch {
+		case outcome.Unknown || (isStalled && len(entries) > 0):
+			u.giveUp(p, outcome.Problem)
+			return true
+		case len(entries) == 0 && (isStalled || !isFilling): // a deleted queue may add messages for as long as it owes dead letters
+			u.finish(p)
+			return true
+		case outcome.Stored == 0:
+			b.node.Sleep(retryPause)
+		case time.Now().After(u.deadline):
+			return false
+		default:
+			progressed = time.Now()
+		}
+	}
+}
+
+func (u *undo) giveUp(p *part, problem string) {
+	u.b.mu.Lock()
+	defer u.b.mu.Unlock()
+	u.result.Left += p.used.messages
+	u.result.Problems = append(u.result.Problems, problem)
+}
+
+// finish records that a part has no more messages for this undo.
+func (u *undo) finish(p *part) {
+	u.b.mu.Lock()
+	defer u.b.mu.Unlock()
+	p.undone = true
+	if p.of.dropped && !slices.Contains(u.result.Problems, leftMeanwhile) {
+		u.result.Problems = append(u.result.Problems, leftMeanwhile)
+	}
+}
+
+// peek returns the entries for the next step, each with a reference for the caller.
+func (u *undo) peek(p *part) (entries []store.Entry, isFilling bool) {
+	b := u.b
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for i := 0; i < len(p.blocks) && len(entries) < stepMessages; i++ {
+		entries = p.blocks[i].entries.Unpack(entries)
+	}
+	n, size := 0, 0
+	for ; n < min(len(entries), stepMessages) && size < stepBytes; n++ {
+		e := &entries[n]
+		if p.Reason == api.DeadLetters && e.Seq >= u.result.Next.Before {
+			break
+		}
+		if e.Seq <= p.doubt.upTo || p.mayBeElsewhere() {
+			e.Flags |= store.FlagRedelivered
+		}
+		size += int(e.Size)
+	}
+	b.store.RetainAll(positionsOf(entries[:n]))
+	return entries[:n], p.isFilling() && !p.of.dropped
+}
+
+// step returns some of a part's oldest entries, and releases the references of peek. In the result, Stored counts the entries
+// that have left the bin.
+func (u *undo) step(p *part, entries []store.Entry) Outcome {
+	b := u.b
+	defer b.store.ReleaseAll(positionsOf(entries))
+	to := Target{Vhost: u.request.Vhost, Birth: u.request.Birth, Kind: p.Kind, Name: p.Name}
+	if u.request.To != "" {
+		to.Kind, to.Name = api.RemovedQueue, u.request.To
+	}
+	leader, err := b.host.LeaderOf(to)
+	if err != nil {
+		return Outcome{Problem: err.Error()}
+	}
+	list, err := u.read(p, entries)
+	if len(list) == 0 && err != nil {
+		return u.skipIfDamaged(p, &entries[0], err)
+	}
+	earlier := b.setDoubt(p, entries[len(list)-1].Seq)
+	b.store.Wait(b.store.End())
+	outcome := b.returnTo(leader, to, list)
+	now := b.host.Now()
+	for _, m := range list[:outcome.Stored] {
+		if to.Kind == api.RemovedQueue && m.Time != 0 && m.Time <= now {
+			u.result.Expired++
+		}
+	}
+	u.result.Returned += int64(outcome.Stored)
+	if outcome.Stored > 0 {
+		b.takeUpTo(p, entries[outcome.Stored-1].Seq)
+	}
+	if !outcome.Unknown {
+		b.replaceDoubt(p, earlier)
+	}
+	return outcome
+}
+
+// errMalformed is the error for stored bytes that have their checksum, but are no message.
+var errMalformed = fmt.Errorf("it is no message: %w", store.ErrCorrupt)
+
+// read returns the messages of the entries, up to the first that cannot be read.
+func (u *undo) read(p *part, entries []store.Entry) (list []archive.Message, err error) {
+	u.reader.Expect(store.Messages(entries, func(e *store.Entry) (store.Pos, uint32) { return e.Pos, e.Size }))
+	defer u.reader.Done()
+	archiver := handling.Archiver{Taken: u.b.host.Now()}
+	for i := range entries {
+		payload, err := u.reader.Read(entries[i].Pos)
+		if err == nil && !message.Valid(payload) {
+			err = errMalformed
+		}
+		if err != nil {
+			return list, err
+		}
+		m := archiver.Archived(&entries[i], slices.Clone(payload))
+		if u.request.To != "" {
+			adaptToOtherQueue(p, &m)
+		}
+		list = append(list, m)
+	}
+	return list, nil
+}
+
+// adaptToOtherQueue changes the times of a message that goes to a queue which the operator has chosen.
+func adaptToOtherQueue(p *part, m *archive.Message) {
+	switch {
+	case p.Kind == api.RemovedExchange: // there the time is when the message is due
+		m.Due, m.Time = m.Time, 0
+	case p.Reason == api.DeadLetters, p.Reason == api.Undefined: // as in a dead-letter queue, the old deadline has ended
+		m.Time = 0
+	}
+}
+
+// skipIfDamaged drops a message that can never be read, so that it does not hold up those behind it.
+func (u *undo) skipIfDamaged(p *part, e *store.Entry, err error) Outcome {
+	if !store.Lost(err) {
+		return Outcome{Problem: fmt.Sprintf("a message cannot be read now: %v", err)}
+	}
+	u.result.Damaged++
+	u.b.takeUpTo(p, e.Seq)
+	return Outcome{Stored: 1}
+}
+
+// takeUpTo takes the entries up to a sequence number out of a part.
+func (b *Bin) takeUpTo(p *part, last uint64) {
+	for taken := int64(1); taken > 0; {
+		first := b.oldestBlock(p)
+		if first == nil {
+			return
+		}
+		taken = b.takeFrom(p, first, func(e *store.Entry) bool { return e.Seq <= last })
+	}
+}
+
+// setDoubt notes that the messages up to a sequence number may be in their target. It returns the number that held before.
+func (b *Bin) setDoubt(p *part, upTo uint64) (earlier uint64) {
+	b.mu.Lock()
+	earlier = p.doubt.upTo
+	b.mu.Unlock()
+	b.replaceDoubt(p, max(upTo, earlier))
+	return earlier
+}
+
+// replaceDoubt changes a part's doubt, in memory and in the store. 0 stands for no doubt.
+func (b *Bin) replaceDoubt(p *part, upTo uint64) {
+	g := b.store.Begin()
+	defer g.End()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if p.of.dropped { // erase settles the note that the part has now
+		return
+	}
+	if p.doubt.note != 0 {
+		g.Settle(storeQueue, []store.Range{{From: p.doubt.note, To: p.doubt.note}})
+	}
+	p.doubt = doubt{upTo: upTo}
+	if upTo != 0 && p.stored.Seq != 0 {
+		p.doubt.note = b.number()
+		g.Enqueue(storeQueue, []store.Entry{{Seq: p.doubt.note, Group: doubtNote, About: p.stored.Seq, Due: int64(upTo)}})
+	}
+}

@@ -1,0 +1,91 @@
+package bin
+
+import (
+	"fmt"
+	"time"
+
+	"amqpd/internal/api/archive"
+	"amqpd/internal/broker/peers/peer"
+)
+
+// The services by which any node lists, undoes and forgets the removals of all nodes. The asking node has checked the user's rights.
+const (
+	serviceList     = "bin-list"
+	serviceGiveBack = "bin-give-back"
+	serviceReturn   = "bin-return"
+	serviceForget   = "bin-forget"
+
+	listTimeout = 5 * time.Second
+	// workTimeout covers one step with the largest message, on a slow disk.
+	workTimeout = 5 * time.Minute
+)
+
+// returnRequest carries one step's messages to the leader of their target.
+type returnRequest struct {
+	To       Target
+	Messages []archive.Message
+}
+
+// Serve answers the requests of other nodes.
+func (b *Bin) Serve() {
+	peer.Answer(b.node, serviceList, listTimeout, b.listOrFind)
+	peer.Answer(b.node, serviceGiveBack, workTimeout, b.GiveBack)
+	peer.Answer(b.node, serviceReturn, workTimeout, func(r returnRequest) Outcome { return b.host.Return(r.To, r.Messages) })
+	peer.Answer(b.node, serviceForget, workTimeout, b.Forget)
+}
+
+func (b *Bin) listOrFind(id string) []Share {
+	if id == "" {
+		return b.List()
+	}
+	return b.Find(id)
+}
+
+// Shares returns the shares of all nodes by node name: those of one removal with its definitions, or of all removals if id is "".
+// missing names the nodes that did not answer.
+func (b *Bin) Shares(id string) (shares map[string][]Share, missing []string) {
+	shares = map[string][]Share{}
+	if b.node.Enabled(peer.FeatureAfter090) { // until then no node keeps anything
+		shares, missing = peer.AskAll[[]Share](b.node, peer.FeatureAfter090, serviceList, listTimeout, id)
+	}
+	shares[b.node.Name()] = b.listOrFind(id)
+	return shares, missing
+}
+
+// GiveBackOn is GiveBack on the node with a name.
+func (b *Bin) GiveBackOn(node string, r Request) (Progress, error) {
+	return askNamed(b, node, serviceGiveBack, r, b.GiveBack)
+}
+
+// ForgetOn is Forget on the node with a name.
+func (b *Bin) ForgetOn(node, id string) (messages int64, err error) {
+	return askNamed(b, node, serviceForget, id, b.Forget)
+}
+
+// askNamed calls a service of another node, or its function if the name is this node's.
+func askNamed[Q, A any](b *Bin, name, service string, question Q, here func(Q) A) (answer A, err error) {
+	if name == b.node.Name() {
+		return here(question), nil
+	}
+	n, known := b.node.View().NodeNamed(name)
+	if !known {
+		return answer, peer.Unavailable(fmt.Sprintf("node '%s' has left the cluster", name))
+	}
+	answer, err = peer.AskWhileUp[A](b.node, n.ID, service, workTimeout, question)
+	if err != nil {
+		return answer, peer.Unavailable(fmt.Sprintf("node '%s', which keeps the removal, did not answer: %v", name, err))
+	}
+	return answer, nil
+}
+
+// returnTo is Host.Return on the node with an ID.
+func (b *Bin) returnTo(leader string, to Target, list []archive.Message) Outcome {
+	if leader == b.node.ID() {
+		return b.host.Return(to, list)
+	}
+	outcome, err := peer.AskWhileUp[Outcome](b.node, leader, serviceReturn, workTimeout, returnRequest{to, list})
+	if err != nil {
+		return Outcome{Unknown: true, Problem: fmt.Sprintf("node '%s', which leads '%s', did not answer: %v", b.node.NameOf(leader), to.Name, err)}
+	}
+	return outcome
+}

@@ -1,0 +1,166 @@
+package broker
+
+import (
+	"amqpd/internal/api"
+	"amqpd/internal/broker/bin"
+	"amqpd/internal/broker/stats/undelivered"
+	"amqpd/store"
+)
+
+// removals has the fills into which a queue is putting messages. Each is nil while there is none. The queue's mu guards them.
+type removals struct {
+	purge    *bin.Fill
+	trim     *bin.Fill
+	trimming bool // the queue is dropping messages for a lowered limit; trim is nil if the bin has no room for those
+	deletion *bin.Fill
+}
+
+// useRemovals returns q.removals, which it creates if necessary. REQUIRES mu.
+func (q *localQueue) useRemovals() *removals {
+	if q.removals == nil {
+		q.removals = new(removals)
+	}
+	return q.removals
+}
+
+// usesBin reports whether the bin is for this queue. The messages of an exclusive queue are for one connection alone.
+func (q *localQueue) usesBin() bool { return q.b.BinTime() > 0 && !q.def.Load().Exclusive }
+
+// binRecord describes a removal of messages from a queue that stays.
+func (q *localQueue) binRecord(id string, reason api.RemovalReason, who Actor) bin.Record {
+	return bin.Record{
+		ID: id, Reason: reason, At: q.b.clock(), User: who.User,
+		Cluster: q.b.ClusterID(), Vhost: q.vhost.name, Birth: q.vhost.birth,
+		Kind: api.RemovedQueue, Name: q.name, Definitions: bin.QueueAlone(q.def.Load()),
+	}
+}
+
+// beginRemoval starts a removal of messages from a queue that stays. It returns nil if the bin does not keep them.
+func (q *localQueue) beginRemoval(reason api.RemovalReason, who Actor, messages, bytes int64) *bin.Fill {
+	if messages == 0 || !q.usesBin() {
+		return nil
+	}
+	return q.b.bin.Begin(q.binRecord(bin.NewID(), reason, who), bin.Size{Messages: messages, Bodies: bytes})
+}
+
+// inGroup calls write with a group of the store: that of the commit which the batch is part of, or else a new one.
+func (t *batch) inGroup(write func(*store.Group)) {
+	if commit, isCommit := t.log.(*commitGroup); isCommit {
+		write(commit.begun())
+		return
+	}
+	g := t.b.store.Begin()
+	defer g.End()
+	write(g)
+}
+
+// addToBin keeps messages that the caller still has references to.
+func (t *batch) addToBin(f *bin.Fill, entries []store.Entry) {
+	if f != nil && len(entries) > 0 {
+		t.inGroup(func(g *store.Group) { f.Add(g, entries) })
+	}
+}
+
+// keepRemoved puts the messages into the bin that the effects list for it. It runs before the batch logs their settlement,
+// so a crash in between leaves them in both places. REQUIRES q.mu.
+func (t *batch) keepRemoved(q *localQueue) {
+	r, fx := q.useRemovals(), &t.fx
+	if q.retired {
+		t.addToBin(r.deletion, fx.Purged)
+	} else {
+		t.addToBin(r.purge, fx.Purged)
+	}
+	if len(fx.Trimmed) > 0 && !r.trimming {
+		messages, bytes := q.core.ToTrim()
+		r.trimming, r.trim = true, q.beginRemoval(api.LimitLowered, t.who, messages+int64(len(fx.Trimmed)), bytes)
+	}
+	t.addToBin(r.trim, fx.Trimmed)
+	if r.trimming && !q.core.Trimming() {
+		q.endTrim()
+	}
+	if *r == (removals{}) {
+		q.removals = nil
+	}
+}
+
+// endTrim finishes the removal for a lowered limit, once no failover can undo its drops. REQUIRES mu.
+func (q *localQueue) endTrim() {
+	fill := q.removals.trim
+	q.removals.trim, q.removals.trimming = nil, false
+	if fill != nil {
+		q.b.workers.removals.Add(func(t *batch) { fill.Finish(q.awaitOperation(t) == nil) })
+	}
+}
+
+// endRemovals finishes the fills of a queue that this node no longer leads. A purge finishes its own. REQUIRES mu.
+func (q *localQueue) endRemovals() {
+	if q.removals == nil {
+		return
+	}
+	q.endTrim()
+	q.removals.deletion.Finish(false)
+	q.removals.deletion = nil
+}
+
+// discardInto puts messages into the bin that an operator is about to discard. It begins the removal if fill is nil, and returns
+// the fill to use from then on. REQUIRES mu.
+func (q *localQueue) discardInto(t *batch, fill *bin.Fill, entries []store.Entry) *bin.Fill {
+	if fill == nil {
+		bytes := int64(0)
+		for i := range entries {
+			bytes += int64(entries[i].Size)
+		}
+		fill = q.beginRemoval(api.Discarded, t.who, int64(len(entries)), bytes)
+	}
+	t.addToBin(fill, entries)
+	return fill
+}
+
+// discardWithheld is discardInto for messages that a transfer has withheld.
+func (q *localQueue) discardWithheld(t *batch, fill *bin.Fill, gone []store.Range) *bin.Fill {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.gone {
+		return fill
+	}
+	var entries []store.Entry
+	for _, r := range gone {
+		for seq := r.From; seq <= r.To; seq++ {
+			entries = q.core.AppendEntry(entries, seq)
+		}
+	}
+	return q.discardInto(t, fill, entries)
+}
+
+// keepUntaken puts those finished dead letters into the bin that no queue has taken. REQUIRES mu.
+func (q *localQueue) keepUntaken(t *batch, letters []deadLetter) {
+	if q.gone || q.delays != nil {
+		return
+	}
+	var entries []store.Entry
+	for i := range letters {
+		d := &letters[i]
+		_, isKept := bin.ReasonFor(d.untaken)
+		if d.untaken == 0 || !isKept || !d.done() || d.got > 0 || d.Undecided { // an undecided one counts as rolled back
+			continue
+		}
+		e := store.Entry{Pos: d.Pos, Expiry: d.Expiry, Size: d.Size, Deliveries: d.Count}
+		if d.Seen || d.redelivered {
+			e.Flags = store.FlagRedelivered
+		}
+		entries = append(entries, e)
+	}
+	if len(entries) == 0 || !q.usesBin() {
+		return
+	}
+	id := bin.IDOf(api.DeadLetters, q.b.ClusterID(), q.vhost.name, q.vhost.birth, q.name)
+	record := q.binRecord(id, api.DeadLetters, nodeActor)
+	t.inGroup(func(g *store.Group) { q.b.bin.AddAtOnce(g, record, entries) })
+}
+
+// noteUntaken records that no queue has the dead letter, unless one of those that it is offered to now accepts it.
+func (d *deadLetter) noteUntaken(why undelivered.Cause) {
+	if d.to == 0 && len(d.reached) == 0 {
+		d.untaken = why
+	}
+}

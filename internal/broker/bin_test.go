@@ -1,0 +1,454 @@
+package broker
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/api"
+	"amqpd/internal/cluster/meta"
+)
+
+const day = 24 * time.Hour
+
+// binUser returns a user of a broker's bin. Only guest is an administrator.
+func binUser(b *Broker, name string) BinUser {
+	who := Actor{User: name, Via: "http"}
+	return BinUser{Who: who, Administrator: name == "guest", Agent: func(vhost string) (*Agent, error) { return b.As(who, vhost) }}
+}
+
+// fillQueue publishes the bodies "0", "1" and so on to a queue, and waits for their confirms.
+func fillQueue(k *client, queue string, n int, p *amqp.PropertyList) (bodies []string) {
+	k.t.Helper()
+	var frames []byte
+	for i := range n {
+		bodies = append(bodies, fmt.Sprint(i))
+		frames = append(frames, publishing(1, "", queue, false, p, bodies[i])...)
+	}
+	k.write(frames)
+	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: queue, Passive: true})
+	return bodies
+}
+
+// takeAll consumes a queue, and returns the bodies with the number of those that were flagged as redelivered.
+func takeAll(t *testing.T, b *Broker, vhost, queue string) (bodies []string, flagged int) {
+	t.Helper()
+	a, err := b.As(Actor{Operator: true}, vhost)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for {
+		list, err := a.GetMessages(queue, 1000, 100, SettleAck)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if len(list) == 0 {
+			return bodies, flagged
+		}
+		for _, m := range list {
+			bodies, flagged = append(bodies, string(m.Body)), flagged+oneIf(m.Redelivered)
+		}
+	}
+}
+
+func wantBodies(t *testing.T, b *Broker, queue string, want []string, wantFlagged int) {
+	t.Helper()
+	got, flagged := takeAll(t, b, "/", queue)
+	if !slices.Equal(got, want) || flagged != wantFlagged {
+		t.Fatalf("%s has %d messages, of which %d are flagged: %.60q; want %d and %d", queue, len(got), flagged, fmt.Sprint(got), len(want), wantFlagged)
+	}
+}
+
+// onlyRemoval waits until the bin has one removal, with a reason and a number of messages.
+func onlyRemoval(t *testing.T, b *Broker, reason api.RemovalReason, messages int) api.Removal {
+	t.Helper()
+	var list []api.Removal
+	defer func() {
+		if t.Failed() {
+			t.Logf("the bin has %+v", list)
+		}
+	}()
+	eventually(t, "the bin has the removal", func() bool {
+		list, _ = b.Removals(binUser(b, "guest"))
+		return len(list) == 1 && list[0].Reason == reason && list[0].Messages == int64(messages)
+	})
+	return list[0]
+}
+
+func undoAll(t *testing.T, b *Broker, r api.Removal, to string) api.Undone {
+	t.Helper()
+	done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{To: to})
+	if err != nil || done.Returned != r.Messages || len(done.Problems) > 0 {
+		t.Fatalf("the undo of %d messages: %+v, %v", r.Messages, done, err)
+	}
+	return done
+}
+
+// wantEmptyBin waits until brokers whose queues are empty hold nothing any more.
+func wantEmptyBin(t *testing.T, nodes ...*Broker) {
+	t.Helper()
+	for _, b := range nodes {
+		eventually(t, "the bin is empty, and all references are released", func() bool {
+			return b.BinStats().Removals == 0 && b.store.Stats().References == 0
+		})
+		if err := b.Verify(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func restarted(t *testing.T, b *Broker) *Broker {
+	t.Helper()
+	stop(t, b)
+	return open(t, Options{DataDir: b.initial.DataDir, BinTime: b.initial.BinTime})
+}
+
+func TestBin_PurgeIsUndoneOnce(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	const n = 10_000 // several steps
+	bodies := fillQueue(k, "q", n, persistent)
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"}) // an empty queue makes no removal
+	newer := fillQueue(k, "q", 1, persistent)
+	k.bye()
+	b = restarted(t, b)
+	r := onlyRemoval(t, b, api.Purged, n)
+	if r.Vhost != "/" || r.Queue != "q" || r.User != "guest" || r.Incomplete || r.Until.Sub(r.At) != day {
+		t.Errorf("the removal is %+v", r)
+	}
+	undoAll(t, b, r, "")
+	if _, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{}); err == nil {
+		t.Error("a second undo has found the removal")
+	}
+	wantBodies(t, b, "q", append(newer, bodies...), 0)
+	wantEmptyBin(t, b)
+	wantEmptyBin(t, restarted(t, b))
+}
+
+func TestBin_DeletedQueueReturnsWithArgumentsAndBindings(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	arguments := amqp.Table{{Key: "x-max-length", Value: amqp.Long(50_000)}}
+	k.durable(1, "q", arguments)
+	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "short", Type: "fanout", Durable: true, AutoDelete: true})
+	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "gone", Type: "fanout", Durable: true})
+	for _, x := range []string{"amq.topic", "short", "gone"} {
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: x, RoutingKey: "k"})
+	}
+	const n = 10_000
+	bodies := fillQueue(k, "q", n, persistent)
+	k.get(1, "q", false)
+	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"})
+	call[amqp.ExchangeDeleteOk](k, 1, &amqp.ExchangeDelete{Exchange: "gone"})
+	k.bye()
+	b = restarted(t, b) // possibly before the last step
+	done := undoAll(t, b, onlyRemoval(t, b, api.Deleted, n), "")
+	view := b.state.View()
+	q, _ := view.Queue("/", "q")
+	var sources []string
+	for binding := range view.BindingsTo("/", "queue", "q") {
+		sources = append(sources, binding.Source)
+	}
+	sources = slices.DeleteFunc(sources, func(name string) bool { return name == "" })
+	if !q.Durable || q.Arguments.Canonical() != arguments.Canonical() || fmt.Sprint(sources) != "[amq.topic short]" || len(done.Skipped) != 1 {
+		t.Errorf("the queue is %+v, with bindings from %q, after %+v", q, sources, done)
+	}
+	wantBodies(t, b, "q", bodies, 1)
+	wantEmptyBin(t, b)
+}
+
+func TestBin_LeavesOutWhatBelongsToOneClient(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	for _, declare := range []*amqp.QueueDeclare{{Queue: "exclusive", Exclusive: true}, {Queue: "auto", Durable: true, AutoDelete: true}, {Queue: "empty"}} {
+		call[amqp.QueueDeclareOk](k, 1, declare)
+	}
+	fillQueue(k, "exclusive", 1, persistent)
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "exclusive"})
+	fillQueue(k, "exclusive", 1, persistent)
+	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "exclusive"})
+	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "empty"})
+	fillQueue(k, "auto", 1, persistent)
+	k.consume(1, "auto", false)
+	k.deliver(1)
+	k.bye()
+	eventually(t, "the auto-delete queue ends", func() bool { return b.vhost("/").queue("auto") == nil })
+	wantEmptyBin(t, b)
+}
+
+func TestBin_TransientMessagesLastUntilAMemoryAlarm(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	bodies := append(fillQueue(k, "q", 3, nil), fillQueue(k, "q", 2, persistent)...)
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+	undoAll(t, b, onlyRemoval(t, b, api.Purged, 5), "")
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+	b.SetAlarm(AlarmMemory, true)
+	r := onlyRemoval(t, b, api.Purged, 2)
+	b.SetAlarm(AlarmMemory, false)
+	undoAll(t, b, r, "")
+	wantBodies(t, b, "q", bodies[3:], 0)
+	wantEmptyBin(t, b)
+	if got := b.BinStats().NotKept; got != 3 {
+		t.Errorf("%d messages count as not kept", got)
+	}
+}
+
+func TestBin_IsEmptiedByAnAlarmByItsTimeAndOnRequest(t *testing.T) {
+	t.Parallel()
+	for name, empty := range map[string]func(b *Broker, r api.Removal){
+		"a disk alarm": func(b *Broker, _ api.Removal) { b.SetAlarm(AlarmDisk, true) },
+		"its time":     func(b *Broker, _ api.Removal) { b.Tune(Options{BinTime: time.Millisecond}) },
+		"being off":    func(b *Broker, _ api.Removal) { b.Tune(Options{}) },
+		"forgetting": func(b *Broker, r api.Removal) {
+			if n, err := b.ForgetRemoval(binUser(b, "guest"), r.ID); n != r.Messages || err != nil {
+				t.Errorf("forgot %d messages: %v", n, err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := open(t, Options{BinTime: day})
+			k := dial(t, b).guest()
+			k.durable(1, "q", nil)
+			fillQueue(k, "q", 5000, persistent)
+			call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+			k.bye()
+			empty(b, onlyRemoval(t, b, api.Purged, 5000))
+			wantEmptyBin(t, b)
+			wantEmptyBin(t, restarted(t, b))
+		})
+	}
+}
+
+func TestBin_LoweredLimit(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	const n = 10_000
+	bodies := fillQueue(k, "q", n, persistent)
+	put(t, b, limitPolicy(10))
+	r := onlyRemoval(t, b, api.LimitLowered, n-10)
+	later := fillQueue(k, "q", 1, persistent) // what this pushes out is not kept
+	put(t, b, limitPolicy(15))
+	done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{})
+	if err != nil || done.Returned != 5 || done.Left != n-15 || len(done.Problems) != 1 {
+		t.Fatalf("an undo into a full queue: %+v, %v", done, err)
+	}
+	put(t, b, limitPolicy(n))
+	undoAll(t, b, onlyRemoval(t, b, api.LimitLowered, n-15), "")
+	wantBodies(t, b, "q", slices.Concat(bodies[n-9:], later, bodies[:n-10]), 0)
+	wantEmptyBin(t, b)
+}
+
+func TestBin_DeadLettersThatNoQueueTook(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("misspelt")}, {Key: "x-message-ttl", Value: amqp.Long(0)}})
+	bodies := fillQueue(k, "q", 100, persistent)
+	if done := undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 100), ""); done.Expired != 100 {
+		t.Errorf("the undo before the repair: %+v", done)
+	}
+	r := onlyRemoval(t, b, api.DeadLetters, 100) // they have come back
+	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "misspelt", Type: "fanout", Durable: true})
+	k.durable(1, "dead", nil)
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "dead", Exchange: "misspelt"})
+	undoAll(t, b, r, "")
+	call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: "q", Passive: true})
+	if got, _ := takeAll(t, b, "/", "dead"); !slices.Equal(got, bodies) {
+		t.Errorf("the dead-letter queue has %q", got)
+	}
+	wantEmptyBin(t, b)
+}
+
+func TestBin_DeadLettersKeepNoDeadlineInAnotherQueue(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.direct")}, {Key: "x-message-ttl", Value: amqp.Long(0)}})
+	bodies := fillQueue(k, "q", 3, persistent)
+	undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 3), "rescued")
+	wantBodies(t, b, "rescued", bodies, 0)
+	wantEmptyBin(t, b)
+}
+
+func TestBin_Discards(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	bodies := fillQueue(k, "q", 5000, persistent)
+	a, _ := binUser(b, "guest").Agent("/")
+	if done, err := a.ActOnMessages("q", "delete", []uint64{1, 2, 99_999}); len(done) != 2 || err != nil {
+		t.Fatalf("deleted %v: %v", done, err)
+	}
+	undoAll(t, b, onlyRemoval(t, b, api.Discarded, 2), "")
+	if _, err := a.Transfer(TransferRequest{Queue: "q", Action: TransferDelete}); err != nil {
+		t.Fatal(err)
+	}
+	undoAll(t, b, onlyRemoval(t, b, api.Discarded, 5000), "")
+	wantBodies(t, b, "q", slices.Concat(bodies[2:], bodies[:2]), 0)
+	wantEmptyBin(t, b)
+}
+
+func TestBin_DelayedExchange(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	arguments := amqp.Table{{Key: "x-delayed-type", Value: amqp.LongStr("fanout")}}
+	call[amqp.ExchangeDeclareOk](k, 1, &amqp.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: arguments})
+	k.durable(1, "q", nil)
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "later"})
+	k.publish(1, "later", "", &amqp.PropertyList{DeliveryMode: 2, Headers: amqp.Table{{Key: "x-delay", Value: amqp.Long(day.Milliseconds())}}}, "waits")
+	call[amqp.ExchangeDeleteOk](k, 1, &amqp.ExchangeDelete{Exchange: "later"})
+	r := onlyRemoval(t, b, api.Deleted, 1)
+	if done := undoAll(t, b, r, ""); r.Kind != api.RemovedExchange || done.Declared != 2 || done.Expired != 0 {
+		t.Errorf("%+v is undone as %+v", r, done)
+	}
+	if _, waiting := b.vhost("/").delayedExchange("later").queue().here().extent(); waiting != 1 {
+		t.Errorf("%d messages wait in the exchange", waiting)
+	}
+	wantBodies(t, b, "q", nil, 0)
+}
+
+// addTeam creates a virtual host if necessary, and a user with permissions there.
+func addTeam(t *testing.T, b *Broker, p meta.Permission) {
+	t.Helper()
+	put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: p.Vhost}})
+	put(t, b, meta.PutUser{User: meta.User{Name: p.User}})
+	put(t, b, meta.PutPermission{Permission: p})
+}
+
+func TestBin_FollowsPresentPermissions(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	addTeam(t, b, meta.Permission{User: "guest2", Vhost: "team", Configure: ".*", Write: ".*", Read: ".*"})
+	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "team", Configure: ".*", Write: ".*", Read: ".*"}})
+	k := dial(t, b).login("guest", "guest", "team")
+	k.channel(1)
+	k.durable(1, "q", nil)
+	call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "amq.direct"})
+	fillQueue(k, "q", 3, persistent)
+	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"})
+	k.bye()
+	r := onlyRemoval(t, b, api.Deleted, 3)
+	check := func(what string, sees bool, code uint16) {
+		t.Helper()
+		u := binUser(b, "guest2")
+		list, _ := b.Removals(u)
+		_, err := b.Undo(t.Context(), u, r.ID, UndoRequest{})
+		refusal, _ := err.(*amqp.Error)
+		if (len(list) > 0) != sees || refusal == nil || refusal.Code != code {
+			t.Errorf("%s: the user sees %+v, and the undo returns %v", what, list, err)
+		}
+	}
+	for _, row := range []struct {
+		configure, write, read string
+		sees                   bool
+		code                   uint16
+	}{
+		{".*", ".*", "^other$", false, 404}, {"", ".*", ".*", true, 403}, {".*", "", ".*", true, 403},
+		{".*", ".*", "^q$", true, 403}, // the binding needs the right to read its exchange
+	} {
+		addTeam(t, b, meta.Permission{User: "guest2", Vhost: "team", Configure: row.configure, Write: row.write, Read: row.read})
+		check(fmt.Sprint(row), row.sees, row.code)
+	}
+	put(t, b, meta.DeleteVhost{Name: "team"})
+	addTeam(t, b, meta.Permission{User: "guest2", Vhost: "team", Configure: ".*", Write: ".*", Read: ".*"})
+	check("another team has the name", false, 404)
+	b = restarted(t, b)
+	check("after a restart", false, 404)
+	list, _ := b.Removals(binUser(b, "guest"))
+	if len(list) != 2 || !list[0].VhostReplaced || !list[1].VhostReplaced {
+		t.Errorf("the administrator sees %+v", list)
+	}
+}
+
+func TestBin_VhostReturnsFromAllNodes(t *testing.T) {
+	t.Parallel()
+	nodes := (&testCluster{binTime: day}).settle(t, 3)
+	put(t, nodes[0], limitPolicy(100))
+	var bodies []string
+	for i, b := range nodes[:2] {
+		k := dial(t, b).guest()
+		name := []string{"q", "other"}[i]
+		k.durable(1, name, nil)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: name, Exchange: "amq.fanout"})
+		bodies = fillQueue(k, name, 50, persistent)
+		k.bye()
+	}
+	put(t, nodes[2], meta.DeleteVhost{Name: "/"})
+	r := onlyRemoval(t, nodes[2], api.Deleted, 100)
+	done := undoAll(t, nodes[2], r, "")
+	view := nodes[2].state.View()
+	_, hasPolicy := view.Policy("/", "limit")
+	_, isGranted := view.Permission("guest", "/")
+	if r.Kind != api.RemovedVhost || len(r.Nodes) != 3 || !hasPolicy || isGranted || len(done.Permissions) != 1 || done.Declared != 6 {
+		t.Errorf("%+v is undone as %+v; policy %t, permission %t", r, done, hasPolicy, isGranted)
+	}
+	wantBodies(t, nodes[0], "q", bodies, 0)
+	wantBodies(t, nodes[1], "other", bodies, 0)
+	wantEmptyBin(t, nodes...)
+}
+
+func TestBin_UndoFindsTheNewLeader(t *testing.T) {
+	t.Parallel()
+	nodes := (&testCluster{binTime: day}).settle(t, 3)
+	mirrorAll(t, nodes[0])
+	first, second := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	first.durable(1, "q", nil)
+	bodies := fillQueue(first, "q", 5000, persistent)
+	call[amqp.QueueDeleteOk](second, 1, &amqp.QueueDelete{Queue: "q"})
+	second.durable(1, "q", nil)
+	undoAll(t, nodes[2], onlyRemoval(t, nodes[2], api.Deleted, 5000), "")
+	wantBodies(t, nodes[1], "q", bodies, 0)
+	wantEmptyBin(t, nodes...)
+}
+
+func TestBin_KeepsWhatAQueueHadOnANodeThatWasAway(t *testing.T) {
+	t.Parallel()
+	w := &testCluster{binTime: day}
+	nodes := w.settle(t, 3)
+	k := dial(t, nodes[2]).guest()
+	k.durable(1, "q", nil)
+	bodies := fillQueue(k, "q", 10, persistent)
+	k.bye()
+	stop(t, nodes[2])
+	q, _ := nodes[0].state.View().Queue("/", "q")
+	put(t, nodes[0], meta.DeleteQueue{Vhost: "/", Name: "q", ID: q.ID})
+	nodes[2] = w.open(t, nodes[2].NodeName(), nodes[2].initial.DataDir)
+	r := onlyRemoval(t, nodes[0], api.Undefined, 10)
+	if _, err := nodes[0].Undo(t.Context(), binUser(nodes[0], "guest"), r.ID, UndoRequest{}); err == nil {
+		t.Error("messages without a name are undone without a queue")
+	}
+	undoAll(t, nodes[0], r, "found")
+	wantBodies(t, nodes[0], "found", bodies, 10)
+	wantEmptyBin(t, nodes...)
+}
+
+func TestBin_IsOffDuringAHeldUpgrade(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	b.node.StartAlone(true, false)
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	fillQueue(k, "q", 1, persistent)
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+	wantEmptyBin(t, b)
+	if err := b.FinalizeUpgrade(nodeActor); err != nil {
+		t.Fatal(err)
+	}
+	fillQueue(k, "q", 1, persistent)
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+	onlyRemoval(t, b, api.Purged, 1)
+}

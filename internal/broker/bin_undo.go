@@ -1,0 +1,328 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/api"
+	"amqpd/internal/api/audit"
+	"amqpd/internal/auth"
+	"amqpd/internal/broker/bin"
+	"amqpd/internal/broker/peers/peer"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/steady"
+	"amqpd/internal/policy"
+)
+
+// BinUser is somebody who lists, undoes or forgets removals.
+//
+// To see a removal, the user needs the read permission on the name of its queue, as that permission is now. To undo or forget it,
+// the user also needs configure and write. If the removal's virtual host is gone, or its name has gone to a new one, the present
+// permissions say nothing about the old messages, and only administrators have access.
+type BinUser struct {
+	Who           Actor
+	Administrator bool
+	// Agent returns the user's agent in a virtual host, as Broker.AsUser does.
+	Agent func(vhost string) (*Agent, error)
+}
+
+// binAccess checks the rights of one request.
+type binAccess struct {
+	b *Broker
+	BinUser
+	cluster string
+	agents  map[string]*Agent // nil for a virtual host that the user may not enter
+}
+
+func (b *Broker) binAccess(u BinUser) *binAccess {
+	return &binAccess{b: b, BinUser: u, cluster: b.ClusterID(), agents: map[string]*Agent{}}
+}
+
+// may returns an error unless the user has some permissions on a name.
+func (a *binAccess) may(vhost string, kind api.RemovedKind, name string, rights ...auth.Access) error {
+	agent, known := a.agents[vhost]
+	if !known {
+		agent, _ = a.Agent(vhost)
+		a.agents[vhost] = agent
+	}
+	if agent == nil {
+		return amqp.AccessRefused(0, "access to vhost '%s' refused for user '%s'", vhost, a.Who.User)
+	}
+	return agent.withChannel(func(ch *channel) error {
+		for _, right := range rights {
+			if e := ch.c.authorize(0, right, string(kind), name); e != nil {
+				return e
+			}
+		}
+		return nil
+	})
+}
+
+// hasItsVhost reports whether the virtual host from which a removal has taken messages still exists.
+func (a *binAccess) hasItsVhost(r *bin.Record) bool {
+	v, exists := a.b.state.View().Vhost(r.Vhost)
+	return exists && v.Birth == r.Birth && r.Cluster == a.cluster && !r.InVhost
+}
+
+// mayUse is may for the name of a removal.
+func (a *binAccess) mayUse(r *bin.Record, rights ...auth.Access) error {
+	switch {
+	case a.hasItsVhost(r):
+		return a.may(r.Vhost, r.Kind, r.Name, rights...)
+	case !a.Administrator:
+		return amqp.AccessRefused(0, "only an administrator has access to what remains of a deleted virtual host")
+	}
+	return nil
+}
+
+// removal is one removal with the shares of all nodes.
+type removal struct {
+	api.Removal
+	record      bin.Record
+	definitions [][]byte
+	missing     []string // the nodes that did not answer
+}
+
+// collect merges the shares of the nodes into the removals that the user may see.
+func (a *binAccess) collect(id string) (byID map[string]*removal, missing []string) {
+	shares, missing := a.b.bin.Shares(id)
+	wall := func(at int64) time.Time { return time.UnixMilli(at + steady.Offset()).UTC() }
+	byID = map[string]*removal{}
+	for _, node := range slices.Sorted(maps.Keys(shares)) {
+		for _, s := range shares[node] {
+			r := byID[s.ID]
+			if r == nil {
+				_, nameExists := a.b.state.View().Vhost(s.Vhost)
+				r = &removal{record: s.Record, missing: missing, Removal: api.Removal{
+					ID: s.ID, Reason: s.Reason, Kind: s.Kind, Vhost: s.Vhost, Queue: s.Name, At: wall(s.Last), Until: wall(s.Until),
+					VhostReplaced: s.Vhost != "" && nameExists && !a.hasItsVhost(&s.Record),
+				}}
+				byID[s.ID] = r
+			}
+			r.Messages += s.Messages
+			r.Bytes += s.Bytes
+			r.User, r.Incomplete = cmp.Or(r.User, s.User), r.Incomplete || s.Incomplete
+			r.At = slices.MaxFunc([]time.Time{r.At, wall(s.Last)}, time.Time.Compare)
+			r.Until = slices.MinFunc([]time.Time{r.Until, wall(s.Until)}, time.Time.Compare)
+			r.Nodes, r.definitions = append(r.Nodes, node), append(r.definitions, s.Declares...)
+			if len(s.Permissions) > 0 {
+				r.record.Permissions = s.Permissions
+			}
+		}
+	}
+	maps.DeleteFunc(byID, func(_ string, r *removal) bool { return a.mayUse(&r.record, read) != nil })
+	return byID, missing
+}
+
+// Removals returns the removals in the bins of all nodes that a user may see, newest first. missing names the nodes that did not
+// answer, and so may have more.
+func (b *Broker) Removals(u BinUser) (list []api.Removal, missing []string) {
+	byID, missing := b.binAccess(u).collect("")
+	list = make([]api.Removal, 0, len(byID))
+	for _, r := range byID {
+		list = append(list, r.Removal)
+	}
+	slices.SortFunc(list, func(a, b api.Removal) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.ID, b.ID)) })
+	return list, missing
+}
+
+// find returns a removal that the user may undo and forget. One that the user may not even see does not exist for that user.
+func (a *binAccess) find(id string) (*removal, error) {
+	if a.b.Paused() {
+		return nil, ErrPaused
+	}
+	var r *removal
+	var missing []string
+	if id != "" {
+		var byID map[string]*removal
+		byID, missing = a.collect(id)
+		r = byID[id]
+	}
+	switch {
+	case r == nil && len(missing) > 0:
+		return nil, peer.Unavailable(fmt.Sprintf("no node that answers has the removal '%s', but it may be on %s: try again when all nodes are back",
+			amqp.Cut(id, policy.MaxName), strings.Join(missing, " or ")))
+	case r == nil:
+		return nil, amqp.NotFound(0, "no removal '%s' is in the bin: it may have been undone or forgotten, or its time is over", amqp.Cut(id, policy.MaxName))
+	}
+	return r, a.mayUse(&r.record, configure, write)
+}
+
+// silentNodes says which nodes may keep more of a removal. Only that of a virtual host is usually spread over several.
+func (r *removal) silentNodes() string {
+	if len(r.missing) == 0 || r.Kind != api.RemovedVhost {
+		return ""
+	}
+	return fmt.Sprintf("%s did not answer, and may keep more messages of the virtual host: repeat this when all nodes are back", strings.Join(r.missing, " and "))
+}
+
+// ForgetRemoval erases a removal, and returns its number of messages. The error is an *amqp.Error or wraps ErrUnavailable.
+func (b *Broker) ForgetRemoval(u BinUser, id string) (messages int64, err error) {
+	r, err := b.binAccess(u).find(id)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { b.auditBin(u.Who, "bin.forget", r, messages, "") }()
+	for _, node := range r.Nodes {
+		n, err := b.bin.ForgetOn(node, id)
+		if err != nil {
+			return messages, err
+		}
+		messages += n
+	}
+	if silent := r.silentNodes(); silent != "" {
+		return messages, peer.Unavailable(silent)
+	}
+	return messages, nil
+}
+
+func (b *Broker) auditBin(who Actor, action string, r *removal, messages int64, to string) {
+	b.Audit(AuditEvent{
+		Actor: who, Action: action, Vhost: r.Vhost, Object: r.Queue, Detail: fmt.Sprintf("id=%s messages=%d", r.ID, messages),
+		Facts: audit.Facts{Removal: r.ID, Messages: &messages, Target: string(r.Kind), Queue: to},
+	})
+}
+
+// UndoRequest says where the messages of a removal go.
+type UndoRequest struct {
+	// To names a queue for the messages, which is declared if it does not exist. With "", they return to where they came from.
+	To string
+	// Vhost is that of To. It is the removal's own if it is "", or the default virtual host if the removal has none.
+	Vhost string
+}
+
+// Undo declares what a removal has deleted, and puts its messages back behind those that the queue has now. It stops when ctx ends.
+// Whatever has not returned stays in the bin, so an undo can be repeated. After an error no message has returned. The error is an
+// *amqp.Error, wraps ErrUnavailable, or is one of Import.
+func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest) (done api.Undone, err error) {
+	a := b.binAccess(u)
+	r, err := a.find(id)
+	if err != nil {
+		return done, err
+	}
+	vhost := cmp.Or(to.Vhost, r.Vhost, b.initial.Default.Vhost)
+	commands, skipped, err := a.toDeclare(r, vhost, to)
+	if err != nil {
+		return done, err
+	}
+	if err := b.declareAgain(u.Who, vhost, commands); err != nil {
+		return done, err
+	}
+	v, exists := b.state.View().Vhost(vhost)
+	if !exists || (!u.Administrator && vhost == r.Vhost && v.Birth != r.record.Birth) {
+		return done, amqp.NotFound(0, "vhost '%s' was deleted", vhost)
+	}
+	done = api.Undone{Declared: len(commands), Skipped: skipped, Permissions: r.record.Permissions}
+	for _, node := range r.Nodes {
+		b.giveBack(ctx, node, bin.Request{ID: id, Vhost: vhost, Birth: v.Birth, To: to.To}, &done)
+	}
+	if silent := r.silentNodes(); silent != "" {
+		done.Problems = append(done.Problems, silent)
+	}
+	b.auditBin(u.Who, "bin.undo", r, done.Returned, to.To)
+	return done, nil
+}
+
+// giveBack lets one node return its share of a removal, and adds the result to done.
+func (b *Broker) giveBack(ctx context.Context, node string, request bin.Request, done *api.Undone) {
+	for {
+		progress, err := bin.Progress{}, ctx.Err()
+		if err == nil {
+			progress, err = b.bin.GiveBackOn(node, request)
+		}
+		if err != nil {
+			done.Problems = append(done.Problems, err.Error())
+			return
+		}
+		done.Returned += progress.Returned
+		done.Expired += progress.Expired
+		done.Damaged += progress.Damaged
+		done.Left += progress.Left
+		done.Problems = append(done.Problems, progress.Problems...)
+		if progress.Done {
+			return
+		}
+		request.From = progress.Next
+	}
+}
+
+// toDeclare returns the commands for the definitions that an undo needs, once it has checked the user's rights for them.
+func (a *binAccess) toDeclare(r *removal, vhost string, to UndoRequest) (commands []meta.Command, skipped []string, err error) {
+	view := a.b.state.View()
+	_, vhostExists := view.Vhost(vhost)
+	switch {
+	case to.To != "" && r.Kind == api.RemovedVhost:
+		return nil, nil, amqp.PreconditionFailed(0, "the messages of a virtual host return to their own queues, and cannot go to one other queue")
+	case to.To == "" && r.Reason == api.Undefined:
+		return nil, nil, amqp.PreconditionFailed(0, "the queue of these messages is not known, so name a queue for them")
+	case to.To == "" && vhost != r.Vhost:
+		return nil, nil, amqp.PreconditionFailed(0, "another virtual host needs the name of a queue for the messages")
+	case !vhostExists && r.Kind != api.RemovedVhost:
+		return nil, nil, amqp.PreconditionFailed(0, "vhost '%s' does not exist: undo its deletion first, or name a queue in another virtual host", vhost)
+	case to.To != "":
+		return nil, nil, a.prepareOtherQueue(r, vhost, to.To)
+	}
+	commands, skipped, err = bin.Missing(r.definitions, view)
+	if err == nil && a.hasItsVhost(&r.record) {
+		err = a.agents[vhost].withChannel(func(ch *channel) error { return ch.c.mayDeclareAgain(commands) })
+	}
+	return commands, skipped, err
+}
+
+// mayDeclareAgain checks the permissions that a client would need to make the declares and bindings in some commands.
+func (c *conn) mayDeclareAgain(commands []meta.Command) error {
+	for _, command := range commands {
+		var refusal *amqp.Error
+		switch put := command.(type) {
+		case meta.PutQueue:
+			if err := c.mayDeadLetter(amqp.MethodQueueDeclare, put.Queue.Arguments, put.Queue.Name); err != nil {
+				return err
+			}
+		case meta.PutExchange:
+			refusal = cmp.Or(c.authorize(0, configure, "exchange", put.Exchange.Name), c.mayUseAlternate(put.Exchange.Name, put.Exchange.Arguments))
+		default:
+			binding, _ := bin.BindingOf(command)
+			refusal = c.mayBind(amqp.MethodQueueBind, &binding)
+		}
+		if refusal != nil {
+			return refusal
+		}
+	}
+	return nil
+}
+
+// prepareOtherQueue checks the user's rights for a queue that is to get a removal's messages, and declares it if it is missing.
+func (a *binAccess) prepareOtherQueue(r *removal, vhost, name string) error {
+	if err := a.may(vhost, api.RemovedQueue, name, configure, write); err != nil {
+		return err
+	}
+	if _, exists := a.b.state.View().Queue(vhost, name); exists {
+		return nil
+	}
+	_, err := a.agents[vhost].DeclareQueue(amqp.QueueDeclare{Queue: name, Durable: true})
+	return err
+}
+
+// declareAgain commits the commands of toDeclare. A queue returns to the node that it was declared on, if that node is up.
+func (b *Broker) declareAgain(who Actor, vhost string, commands []meta.Command) error {
+	if err := b.entrance.begin(vhost); err != nil {
+		return err
+	}
+	b.entrance.end()
+	for i, c := range commands {
+		if put, isQueue := c.(meta.PutQueue); isQueue && !peer.IsUp(b.state.View(), put.Queue.Home) {
+			put.Queue.Home = b.node.ID()
+			commands[i] = put
+		}
+	}
+	t := b.acquire()
+	defer b.release(t)
+	t.who = who
+	return b.importCommands(t, commands)
+}

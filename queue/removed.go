@@ -1,0 +1,101 @@
+package queue
+
+import (
+	"math/bits"
+
+	"amqpd/store"
+)
+
+// The broker has a bin for the messages that a person's mistake may have removed. For that bin, the queue describes such messages
+// as entries that need no note: each has the state that the notes on it have given it. The entries own no reference. The queue
+// releases its own reference as for any other message, so the broker must take one first.
+
+// appendEntries appends the messages in a bitmap of chunk c to a list. Those in held are flagged as redelivered, and so are
+// those whose number is below seen.
+func (r *ring) appendEntries(list []store.Entry, c *chunk, set, held, seen uint64) []store.Entry {
+	var spare slots
+	entries, d := c.view(&spare), r.detailsAt(c.num)
+	for ; set != 0; set &= set - 1 {
+		slot := lowest(set)
+		d.recordWhole(grow(&list), &entries[slot&slotMask], c.seq(slot), held>>slot&1 != 0 || c.seq(slot) < seen)
+	}
+	return list
+}
+
+// recordWhole fills in r from message seq, which is e, and from the notes on that message.
+func (d *details) recordWhole(r *store.Entry, e *entry, seq uint64, mayBeDelivered bool) {
+	e.record(r, seq)
+	if mayBeDelivered {
+		r.Flags |= store.FlagRedelivered
+	}
+	if d == &noDetails {
+		return
+	}
+	d.describe(r)
+	if e.flags&flagPrepared != 0 && d.keyNote.get(seq) != 0 {
+		r.Flags |= uint8(flagCommitted)
+	}
+}
+
+// AppendEntry appends message seq to a list, for a caller that is about to discard it. It appends nothing if there is no such message.
+func (q *Queue) AppendEntry(list []store.Entry, seq uint64) []store.Entry {
+	if q.ring.at(seq) == nil || q.ring.marked(seq, markNote) {
+		return list
+	}
+	return q.ring.appendEntries(list, q.ring.chunkOf(seq), 1<<(seq&slotMask), 0, q.seen)
+}
+
+// PurgeListed is Purge, but its steps also list the messages in Effects.Purged.
+func (q *Queue) PurgeListed(now int64, fx *Effects) int {
+	q.postpone().listsPurged = true
+	n := q.Purge(now, fx)
+	q.arrears.listsPurged = q.Purging()
+	return n
+}
+
+// Purgeable returns the number of the messages that Purge would remove, and the size of their bodies.
+func (q *Queue) Purgeable() (messages, bytes int64) { return q.length() }
+
+// Total returns the number of all messages that Detach would release, and the size of their bodies.
+func (q *Queue) Total() (messages, bytes int64) {
+	s := q.Stats()
+	return int64(q.ring.live - q.ring.count(markNote)), s.ReadyBytes + s.WaitingBytes + s.UnackedBytes
+}
+
+// beginTrim makes a queue list in Effects.Trimmed what it drops until it first fits its limits. A queue with a dead-letter
+// exchange loses nothing in that way.
+func (q *Queue) beginTrim() {
+	q.trimming = q.rules.dropsHead() && !q.rules.deadLetter && q.overflows(amount{})
+}
+
+func (q *Queue) listTrimmed(seq uint64, fx *Effects) { fx.Trimmed = q.AppendEntry(fx.Trimmed, seq) }
+
+// Trimming reports whether the queue has yet to drop messages for a limit that it has exceeded ever since it got that limit.
+func (q *Queue) Trimming() bool { return q.trimming }
+
+// ToTrim estimates how many messages a queue that is Trimming has yet to drop, and the size of their bodies.
+func (q *Queue) ToTrim() (messages, bytes int64) {
+	count, size := q.length()
+	average := size/max(count, 1) + 1
+	if q.rules.maxLength >= 0 {
+		messages = max(count-q.rules.maxLength, 0)
+	}
+	if q.rules.maxBytes >= 0 {
+		messages = max(messages, (size-q.rules.maxBytes)/average)
+	}
+	return messages, messages * average
+}
+
+// List appends the messages that the next call of Release will release to a list.
+func (m *Remains) List(list []store.Entry) []store.Entry {
+	for i, n := m.ring.first, 0; n < stepEntries && i < len(m.ring.dir); i++ {
+		c := &m.ring.dir[i]
+		if c.hole() {
+			continue
+		}
+		d := m.ring.detailsAt(c.num)
+		list = m.ring.appendEntries(list, c, c.live&^d.marks[markNote], c.live&^(c.ready|c.purged|d.inactive()), m.seen)
+		n += bits.OnesCount64(c.live)
+	}
+	return list
+}
