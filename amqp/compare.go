@@ -16,14 +16,6 @@ func (v Value) Same(w Value) bool {
 	return v.kind == w.kind && v.num == w.num
 }
 
-// Same is like [Value.Same] but does not allocate. Nested values must be identical byte for byte.
-func (v RawValue) Same(w Value) bool {
-	if fieldTypes[v.Kind].width == sized {
-		return sameSized(v.Kind, w.kind) && string(v.Data) == w.str
-	}
-	return rawToValue(v, "").Same(w)
-}
-
 // Equivalent reports whether RabbitMQ considers two argument values equal when a queue or exchange is
 // redeclared (amqp-behaviour §4.2). It is like Same, except that an integer never equals a
 // floating-point number.

@@ -1,7 +1,5 @@
 package amqp
 
-import "unicode/utf8"
-
 // Publish holds the arguments of a basic.publish, except the unused ticket. All slices point into the
 // frame.
 type Publish struct {
@@ -19,18 +17,10 @@ const (
 	ticketSize       = 2
 )
 
-// ParsePublish parses the arguments of a basic.publish. The only error is ErrMalformed.
+// parse fills in p. On failure it returns false and leaves p unchanged.
 //
 // RabbitMQ 3.10 checks strings for UTF-8 only in methods without content, so legacy clients can
-// publish binary routing keys. ParsePublish accepts them too; use ValidUTF8 to check.
-func ParsePublish(args []byte) (p Publish, err error) {
-	if !p.parse(args) {
-		return Publish{}, ErrMalformed
-	}
-	return p, nil
-}
-
-// parse fills in p. On failure it returns false and leaves p unchanged.
+// publish binary routing keys. parse accepts them too.
 func (p *Publish) parse(args []byte) bool {
 	if len(args) < ticketSize+1 {
 		return false
@@ -50,11 +40,6 @@ func (p *Publish) parse(args []byte) bool {
 	p.Mandatory = rest[flagsAt]&publishMandatory != 0
 	p.Immediate = rest[flagsAt]&publishImmediate != 0
 	return true
-}
-
-// ValidUTF8 reports whether exchange and routing key are both UTF-8.
-func (p Publish) ValidUTF8() bool {
-	return utf8.Valid(p.Exchange) && utf8.Valid(p.RoutingKey)
 }
 
 // AppendEnvelope encodes an exchange and a routing key as two short strings, for messages that did not

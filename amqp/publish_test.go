@@ -26,9 +26,6 @@ func TestParsePublish(t *testing.T) {
 		if err != nil || string(exchange) != tc.Exchange || string(key) != tc.RoutingKey {
 			t.Errorf("%+v: split to %q, %q, %v", tc, exchange, key, err)
 		}
-		if p.ValidUTF8() != (tc.Exchange != "\xff") {
-			t.Errorf("%+v: UTF-8 %t", tc, p.ValidUTF8())
-		}
 		for n := range args {
 			if _, err := ParsePublish(args[:n:n]); err != ErrMalformed {
 				t.Errorf("%+v: %d bytes: %v", tc, n, err)

@@ -76,14 +76,9 @@ func Delay(headers []byte) (ms int64, ok bool) {
 
 // Due returns the time in Unix milliseconds before which a delaying queue does not deliver a message
 // that arrives at now, or 0 for no delay. x-opt-delivery-time overrides x-delay, and both are read as in
-// Delay.
-func Due(headers []byte, now int64) int64 {
-	return DueWithOffset(headers, now, func() int64 { return 0 })
-}
-
-// DueWithOffset is Due for a queue whose clock is offset() milliseconds behind that of its clients. It calls offset only
-// for a message with x-opt-delivery-time.
-func DueWithOffset(headers []byte, now int64, offset func() int64) int64 {
+// Delay. The queue's clock is offset() milliseconds behind that of its clients. Due calls offset only for a message
+// with x-opt-delivery-time.
+func Due(headers []byte, now int64, offset func() int64) int64 {
 	if raw, ok := amqp.Lookup(headers, headerDeliveryTime); ok {
 		behind := offset()
 		at, ok := millisAfter(raw, now+behind)

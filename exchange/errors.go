@@ -45,12 +45,6 @@ func InUse(name, vhost string) *amqp.Error {
 	return amqp.PreconditionFailed(amqp.MethodExchangeDelete, "%s in use", describe(name, vhost)).Because(amqp.CauseCondition)
 }
 
-// PublishInternal returns the 403 for publishing to an internal exchange.
-func PublishInternal(name, vhost string) *amqp.Error {
-	return amqp.AccessRefused(amqp.MethodBasicPublish,
-		"cannot publish to internal %s", describe(name, vhost)).Because(amqp.CauseInvalid)
-}
-
 // UnknownType returns the 503 for an unknown exchange type. It closes the connection.
 func UnknownType(name string) *amqp.Error {
 	return amqp.CommandInvalid(amqp.MethodExchangeDeclare, "unknown exchange type '%s'", name)

@@ -48,21 +48,6 @@ type Exchange struct {
 	Alternate string
 }
 
-// predeclared lists the exchanges that every vhost starts with (amqp-behaviour §3.1). All are durable.
-var predeclared = []Exchange{
-	{Name: "", Type: Direct, Durable: true},
-	{Name: "amq.direct", Type: Direct, Durable: true},
-	{Name: "amq.fanout", Type: Fanout, Durable: true},
-	{Name: "amq.topic", Type: Topic, Durable: true},
-	{Name: "amq.headers", Type: Headers, Durable: true},
-	{Name: "amq.match", Type: Headers, Durable: true},
-	{Name: "amq.rabbitmq.trace", Type: Topic, Durable: true, Internal: true},
-}
-
-// Predeclared returns a new slice of the exchanges that every vhost starts with, the default exchange
-// first (amqp-behaviour §3.1). All are durable.
-func Predeclared() []Exchange { return append([]Exchange(nil), predeclared...) }
-
 // reservedPrefix marks the names that only the broker may declare.
 const reservedPrefix = "amq."
 

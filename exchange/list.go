@@ -2,17 +2,6 @@ package exchange
 
 import "iter"
 
-// BindingsFrom yields a snapshot of an exchange's outgoing bindings, in order of creation. The router
-// may change during the iteration.
-func (r *Router) BindingsFrom(source string) iter.Seq[Binding] {
-	return r.list(func() []*bound {
-		if n := r.exchanges[source]; n != nil {
-			return n.from.list()
-		}
-		return nil
-	})
-}
-
 // BindingsTo yields a snapshot of the bindings to a queue or exchange, in order of creation. The
 // router may change during the iteration. The implicit binding from the default exchange is not
 // included.

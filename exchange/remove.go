@@ -28,17 +28,6 @@ func (r *Router) Remove(name string) Removal {
 	return gone
 }
 
-// RemoveQueue removes all bindings to a queue that is being deleted.
-func (r *Router) RemoveQueue(name string) Removal {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	dest := r.dests.queues[name]
-	if dest == nil {
-		return Removal{}
-	}
-	return r.unlinkAll(dest.to.list(), nil)
-}
-
 // unlinkAll removes the bindings in list. except, the exchange being removed, is never reported in
 // Spent.
 func (r *Router) unlinkAll(list []*bound, except *node) Removal {
@@ -60,16 +49,6 @@ func (r *Router) InUse(name string) bool {
 	defer r.mu.RUnlock()
 	n := r.exchanges[name]
 	return n != nil && n.from.count > 0
-}
-
-// Spent reports whether the exchange is auto-delete and has lost its last binding, so that it should
-// be deleted. An exchange that never had a binding is not spent. Call Spent after Unbind; Remove and
-// RemoveQueue report spent exchanges in their result.
-func (r *Router) Spent(name string) bool {
-	r.mu.RLock()
-	defer r.mu.RUnlock()
-	n := r.exchanges[name]
-	return n != nil && n.spent()
 }
 
 func (n *node) spent() bool { return n.x.AutoDelete && n.used && n.from.count == 0 }

@@ -1,10 +1,7 @@
 package exchange
 
 import (
-	"iter"
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -46,7 +43,7 @@ type identity struct {
 	key, args string
 }
 
-// NewRouter returns a router with no exchanges. The caller adds those of [Predeclared]. The default
+// NewRouter returns a router with no exchanges. The caller adds those that every vhost starts with. The default
 // exchange routes even if it has not been added.
 func NewRouter() *Router {
 	return &Router{
@@ -55,11 +52,6 @@ func NewRouter() *Router {
 		dests:     newDestinations(),
 	}
 }
-
-// UseRandom replaces the random source of x-random exchanges. pick must return a uniformly distributed
-// number below n, which is at least 1, and be safe for concurrent use. Call UseRandom before the first
-// Put.
-func (r *Router) UseRandom(pick func(n uint64) uint64) { r.env.pick = pick }
 
 // UseQueues sets the function by which the default exchange finds queues. lookup returns the queue's
 // existing name string, so that routing need not allocate, and must be safe for concurrent use.
@@ -130,23 +122,4 @@ func (r *Router) Replays(name string) bool {
 	defer r.mu.RUnlock()
 	n := r.exchanges[name]
 	return n != nil && n.history
-}
-
-// Exchanges yields a snapshot of all exchanges in no particular order. The router may change during
-// the iteration.
-func (r *Router) Exchanges() iter.Seq[Exchange] {
-	return func(yield func(Exchange) bool) {
-		r.mu.RLock()
-		nodes := slices.Collect(maps.Values(r.exchanges))
-		list := make([]Exchange, len(nodes))
-		for i, n := range nodes {
-			list[i] = n.x
-		}
-		r.mu.RUnlock()
-		for _, x := range list {
-			if !yield(x) {
-				return
-			}
-		}
-	}
 }

@@ -118,7 +118,6 @@ func TestTexts(t *testing.T) {
 	expectError(t, ReservedName("amq.x"), 403, amqp.MethodExchangeDeclare, "exchange name 'amq.x' contains reserved prefix 'amq.*'")
 	expectError(t, SystemExchange("amq.x", "v"), 403, amqp.MethodExchangeDelete, "deletion of system exchange 'amq.x' in vhost 'v' not allowed")
 	expectError(t, InUse("x", "v"), 406, amqp.MethodExchangeDelete, "exchange 'x' in vhost 'v' in use")
-	expectError(t, PublishInternal("x", "v"), 403, amqp.MethodBasicPublish, "cannot publish to internal exchange 'x' in vhost 'v'")
 	expectError(t, CheckType("foo"), 503, amqp.MethodExchangeDeclare, "unknown exchange type 'foo'")
 	if err := CheckType("fanout"); err != nil {
 		t.Error(err)
@@ -131,24 +130,4 @@ func TestReserved(t *testing.T) {
 			t.Errorf("Reserved(%q) is not %v", name, want)
 		}
 	}
-}
-
-func TestPredeclared(t *testing.T) {
-	r := NewRouter()
-	for _, x := range Predeclared() {
-		if err := Validate(x, "/"); err != nil || !x.Durable || x.AutoDelete {
-			t.Errorf("%+v: %v", x, err)
-		}
-		r.Put(x)
-	}
-	for name, kind := range map[string]string{
-		"": "direct", "amq.direct": "direct", "amq.fanout": "fanout", "amq.topic": "topic",
-		"amq.headers": "headers", "amq.match": "headers", "amq.rabbitmq.trace": "topic",
-	} {
-		x, ok := r.Exchange(name)
-		if !ok || x.Type != kind || x.Internal != (name == "amq.rabbitmq.trace") {
-			t.Errorf("%q is %+v", name, x)
-		}
-	}
-	mustVerify(t, r)
 }

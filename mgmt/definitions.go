@@ -30,7 +30,7 @@ func exportDefinitions(c *call) error {
 		c.w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name}))
 	}
 	c.audited("definitions.export", o.Vhost, "", "")
-	return c.respondStream(func(w io.Writer) error { return meta.ExportWith(c.view(), w, o) })
+	return c.respondStream(func(w io.Writer) error { return meta.Export(c.view(), w, o) })
 }
 
 // importDefinitions handles POST to the same paths. It responds with 204, or with 303 for a form that

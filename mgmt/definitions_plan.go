@@ -72,7 +72,7 @@ func (c *call) importTarget(view *meta.View) (t *importplan.Target, err error) {
 
 func definitionsOf(view *meta.View) (d importplan.Definitions, err error) {
 	var text bytes.Buffer
-	err = meta.ExportWith(view, &text, meta.ExportOptions{Typed: true})
+	err = meta.Export(view, &text, meta.ExportOptions{Typed: true})
 	if err != nil {
 		return nil, err
 	}

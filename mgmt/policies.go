@@ -31,7 +31,7 @@ var policyFields = jsonshape.Of[policy.Policy]{
 func (c *call) passedOverBy(p policy.Policy) value {
 	by := object{}
 	for _, k := range supportedKinds {
-		if keys := p.PassedOverIn(c.s.broker.Generation(), k); keys != nil && (k != policy.Stream || meantForStreams(&p)) {
+		if keys := p.PassedOver(c.s.broker.Generation(), k); keys != nil && (k != policy.Stream || meantForStreams(&p)) {
 			by = append(by, m(k.String(), strs(keys)))
 		}
 	}

@@ -224,7 +224,7 @@ func (a *application) hasPassword(user, password string) bool {
 // to keep an exchange.
 func vhostObjects(view *meta.View, vhost string) ([]topology.Object, error) {
 	var text bytes.Buffer
-	if err := meta.ExportWith(view, &text, meta.ExportOptions{PerVhost: true, Vhost: vhost, Typed: true}); err != nil {
+	if err := meta.Export(view, &text, meta.ExportOptions{PerVhost: true, Vhost: vhost, Typed: true}); err != nil {
 		return nil, err
 	}
 	var export topology.Table

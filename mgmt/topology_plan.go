@@ -184,7 +184,7 @@ func (t *planTrial) importCommands(view *meta.View, objects []topology.Object) (
 		return nil, err
 	}
 	var idle error
-	commands, err := meta.ImportWith(bytes.NewReader(text), view, meta.ImportOptions{
+	commands, err := meta.Import(bytes.NewReader(text), view, meta.ImportOptions{
 		Home: t.c.s.broker.ID(), HashPassword: t.c.s.broker.HashPassword,
 		WithoutEffect: func(object, why string) { idle = fmt.Errorf("%s: %s", object, why) },
 	})
@@ -246,11 +246,18 @@ func (t *planTrial) patch(s topology.Step) ([]meta.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	q, exists := trial.After.Queue(s.Vhost(), s.Name())
-	if !exists {
+	before, existed := trial.Before.Queue(s.Vhost(), s.Name())
+	after, exists := trial.After.Queue(s.Vhost(), s.Name())
+	if !existed || !exists {
 		return nil, errors.New("it has just been deleted")
 	}
-	return []meta.Command{meta.SetQueueArguments{Vhost: q.Vhost, Name: q.Name, ID: q.ID, Arguments: append(amqp.Table{}, q.Arguments...)}}, nil
+	change := meta.SetQueueArguments{Vhost: after.Vhost, Name: after.Name, ID: after.ID, Had: before.Arguments, Set: after.Arguments}
+	for _, f := range before.Arguments {
+		if _, stays := after.Arguments.Get(f.Key); !stays {
+			change.Remove = append(change.Remove, f.Key)
+		}
+	}
+	return []meta.Command{change}, nil
 }
 
 func (t *planTrial) deletion(o topology.Object) []meta.Command {

@@ -25,7 +25,7 @@ func TestCancelSync(t *testing.T) {
 	send := func(parts int) (sent, kept uint64) {
 		var p Part
 		for ; parts > 0 && b.Behind(2); parts-- {
-			at, _ := b.Part(2, 500, 1<<20, &p)
+			at, _ := b.Part(nil, 2, 500, 1<<20, &p)
 			anew = p.Anew
 			sent, kept = sent+uint64(len(p.Entries)), kept+p.Keep.Len()
 			b.Synced(0, 2, 1, at, &b.fx)
@@ -85,7 +85,7 @@ func TestUnsent_KeepsTheMessageThatMoved(t *testing.T) {
 	gone := func(unreadable bool) (gone uint64) {
 		var p Part
 		for b.Behind(2) {
-			at, _ := b.Part(2, 500, 1<<20, &p)
+			at, _ := b.Part(nil, 2, 500, 1<<20, &p)
 			if unreadable && len(p.Entries) > 0 {
 				at = Place{}
 				b.Unsent(0, 2, &p, p.Entries[0].Seq)
@@ -123,7 +123,7 @@ func TestUnsent_KeepsTheFirstCopy(t *testing.T) {
 					return level
 				}
 				var p Part
-				at, _ := b.Part(2, most, 1<<20, &p)
+				at, _ := b.Part(nil, 2, most, 1<<20, &p)
 				for i := range p.Entries {
 					if p.Entries[i].Seq == unreadable {
 						at = Place{}
@@ -153,13 +153,13 @@ func TestUnsent_RebuildWaitsForTheNewNumber(t *testing.T) {
 	b := newLeaderFixture(policy.Quorum, meta.Nodes(1, 2), 3)
 	b.follow(t, FirstNumber(1)+2)
 	var p Part
-	b.Part(2, 1, 1<<20, &p)
+	b.Part(nil, 2, 1, 1<<20, &p)
 	b.Unsent(0, 2, &p, p.Entries[0].Seq)
 	b.core.SetCeiling(0, queue.NoCeiling, new(queue.Effects))
 	b.requeue(t, 1)
 	sent := 0
 	for p.Level = false; !p.Level && b.Behind(2); sent += len(p.Entries) {
-		b.Part(2, 1, 1<<20, &p)
+		b.Part(nil, 2, 1, 1<<20, &p)
 	}
 	if !p.Level || sent != 3 {
 		t.Errorf("the rebuild has ended: %t, after %d of 3 messages", p.Level, sent)
@@ -173,7 +173,7 @@ func TestCatchUpRightAfterJoining(t *testing.T) {
 	b.follow(t, FirstNumber(1)+2)
 	b.SetSync(false, 0, &b.fx)
 	var p Part
-	if b.Part(2, 100, 1<<20, &p); !p.Anew || len(p.Entries) != 3 {
+	if b.Part(nil, 2, 100, 1<<20, &p); !p.Anew || len(p.Entries) != 3 {
 		t.Errorf("got %s, want a rebuild with all entries", &p)
 	}
 }

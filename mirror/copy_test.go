@@ -56,7 +56,7 @@ func TestUnsentOnBothSides(t *testing.T) {
 	send := func(leaveOut ...int) {
 		t.Helper()
 		p, pos := Part{}, disk.PutDurable(nil, []byte{1}, nil)
-		place, some := l.Part(2, 100, 1<<20, &p)
+		place, some := l.Part(nil, 2, 100, 1<<20, &p)
 		if !some {
 			return
 		}

@@ -69,7 +69,7 @@ func (b *leaderFixture) requeue(t *testing.T, messages uint64) {
 func answer(l *Leader, now int64, join uint32, fx *Effects) {
 	var p Part
 	for l.Behind(2) {
-		place, _ := l.Part(2, 100, 1<<20, &p)
+		place, _ := l.Part(nil, 2, 100, 1<<20, &p)
 		l.Synced(now, 2, join, place, fx)
 	}
 }
@@ -108,7 +108,7 @@ func TestCandidate_NeedsWhatMoves(t *testing.T) {
 	// send delivers one entry to the mirror.
 	send := func(now int64) {
 		var p Part
-		at, _ := b.Part(2, 1, 1<<20, &p)
+		at, _ := b.Part(nil, 2, 1, 1<<20, &p)
 		b.Synced(now, 2, 1, at, &b.fx)
 	}
 	const later = 10 // by then the mirror may be a candidate
@@ -217,11 +217,11 @@ func TestSuccessorsDoNotStarveConfirms(t *testing.T) {
 	b.AwaitPublished(0, "first")
 	b.requeue(t, 1)
 	var p Part
-	at, _ := b.Part(2, 1, 1<<20, &p) // only the second message
+	at, _ := b.Part(nil, 2, 1, 1<<20, &p) // only the second message
 	if b.Synced(0, 2, 1, at, &b.fx); len(b.fx.Done) > 0 {
 		t.Fatal("a message is confirmed that the mirror has under no number")
 	}
-	at, _ = b.Part(2, 1, 1<<20, &p)
+	at, _ = b.Part(nil, 2, 1, 1<<20, &p)
 	d, _ := b.core.Get(0, false, &b.done)
 	b.core.Settle(0, nil, []store.Range{{From: d.Seq, To: d.Seq}}, queue.Requeue, &b.done)
 	b.perform()

@@ -23,7 +23,7 @@ func newRequeuing() *requeuing {
 	r.performed()
 	r.announce(0, r.core.NextSeq()+horizonStep, &Effects{})
 	for r.Behind(2) {
-		at, _ := r.Part(2, 512, 1<<20, &Part{})
+		at, _ := r.Part(nil, 2, 512, 1<<20, &Part{})
 		r.Synced(0, 2, 1, at, &Effects{})
 	}
 	r.Apply(0, &r.done)
@@ -72,7 +72,7 @@ func TestRequeue_IsUrgentOnlyIfAwaited(t *testing.T) {
 			t.Errorf("%s: wake %v, urgent %v", name, all.Wake, all.Urgent)
 		}
 		var p Part
-		r.Part(2, 512, 1<<20, &p)
+		r.Part(nil, 2, 512, 1<<20, &p)
 		if len(p.Entries) != r.core.Ready() || p.Gone.Empty() {
 			t.Errorf("%s: the mirror does not get the new entry with the settlement of the old one: %+v", name, p)
 		}

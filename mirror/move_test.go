@@ -55,12 +55,12 @@ func TestOutdatedMirror_DropsFirstUnlessAwaited(t *testing.T) {
 		w.Has.Add(store.Range{From: 1, To: 5})
 		b.Join(0, 2, 1, w, &b.fx)
 		var p Part
-		at, _ := b.Part(2, 2, 1<<20, &p)
+		at, _ := b.Part(nil, 2, 2, 1<<20, &p)
 		if p.Gone.Empty() == dropsFirst || (len(p.Entries) == 0) != dropsFirst || at.Changes != 0 {
 			t.Errorf("with %b in sync, the first part is %+v, for the place %+v", inSync, p, at)
 		}
 		b.follower(2).forget([]store.Range{{From: 5, To: 5}})
-		b.Part(2, 2, 1<<20, &p)
+		b.Part(nil, 2, 2, 1<<20, &p)
 		if len(p.Entries) == 0 {
 			t.Error("a further settlement keeps the entries back")
 		}
@@ -74,7 +74,7 @@ func TestOutdatedMirror_KeepsWhatOnlyTheLeaderMayHaveRenumbered(t *testing.T) {
 		w.Has.Add(store.Range{From: 1, To: 5})
 		b.Join(0, 2, 1, w, &b.fx)
 		var p Part
-		b.Part(2, 2, 1<<20, &p)
+		b.Part(nil, 2, 2, 1<<20, &p)
 		if p.Gone.Empty() == dropsFirst {
 			t.Errorf("with %b in sync, the first part is %+v", inSync, p)
 		}

@@ -11,13 +11,10 @@ import (
 // totalling about bytes, followed by the settlements. some is false if there is nothing to send. The
 // positions in p.Entries refer to the leader's store, and the caller must retain them before unlocking
 // the queue; notes have none. Pass at to Synced once the mirror has the part on disk.
-func (l *Leader) Part(node uint8, most, bytes int, p *Part) (at Place, some bool) {
-	return l.PartFor(nil, node, most, bytes, p)
-}
-
-// PartFor is like Part, for a part that goes into the batch k. Once bytes is used up, it continues with
+//
+// k is the batch that the part goes into, or nil. Once bytes is used up, Part continues with
 // the entries whose messages k already has, because they add no body. If bytes is 0, it takes only those.
-func (l *Leader) PartFor(k *Packer, node uint8, most, bytes int, p *Part) (at Place, some bool) {
+func (l *Leader) Part(k *Packer, node uint8, most, bytes int, p *Part) (at Place, some bool) {
 	f := l.follower(node)
 	if f == nil {
 		return at, false

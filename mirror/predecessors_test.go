@@ -26,7 +26,7 @@ func TestPredecessors_AreWhatAMirrorMayHave(t *testing.T) {
 	expect("nothing was sent", acknowledged)
 
 	sent := newest()
-	at, _ := r.Part(2, 512, 1<<20, &Part{})
+	at, _ := r.Part(nil, 2, 512, 1<<20, &Part{})
 	requeue(10 * sweepSlack)
 	expect("a part is on its way", acknowledged, sent)
 	if n := len(r.predecessors.pairs); n > 2*sweepSlack {
@@ -37,7 +37,7 @@ func TestPredecessors_AreWhatAMirrorMayHave(t *testing.T) {
 	expect("that part is acknowledged", sent)
 
 	for r.Behind(2) {
-		at, _ = r.Part(2, 512, 1<<20, &Part{})
+		at, _ = r.Part(nil, 2, 512, 1<<20, &Part{})
 		r.Synced(0, 2, 1, at, &Effects{})
 	}
 	expect("the mirror is current")

@@ -33,7 +33,7 @@ func TestProgress_OfABacklogOnItsWay(t *testing.T) {
 	var p Part
 	var sent Place
 	for b.Behind(2) {
-		sent, _ = b.Part(2, 30, 1<<20, &p)
+		sent, _ = b.Part(nil, 2, 30, 1<<20, &p)
 		behind := b.Progress()[0].Behind
 		if behind < 200 && !b.Partial(2) {
 			t.Errorf("a mirror that has acknowledged nothing lacks only %d messages", behind)

@@ -58,7 +58,7 @@ func TestReceipts_GoWithTheirEntries(t *testing.T) {
 	b.Received(9, 8) // went straight to a consumer
 	for _, want := range [][]Receipt{{{9, 1, 3}}, {{9, 4, 6}}, {{9, 7, 7}, {9, 8, 8}}} {
 		var p Part
-		if b.Part(2, 3, 1<<20, &p); !slices.Equal(p.Receipts, want) {
+		if b.Part(nil, 2, 3, 1<<20, &p); !slices.Equal(p.Receipts, want) {
 			t.Errorf("got %v, want %v", p.Receipts, want)
 		}
 	}

@@ -49,7 +49,7 @@ func (s *sim) verifyDeadLetter(r *replica, d queue.Dead) {
 // drainLetters checks that no dead letter is stuck at the end of a run. The replicas take no part in that.
 func (s *sim) drainLetters(r *replica) {
 	var fx queue.Effects
-	r.core.SendOwed(&fx)
+	r.core.SendOwed(nil, &fx)
 	for _, d := range fx.DeadLetter {
 		s.verifyDeadLetter(r, d)
 		r.letters = append(r.letters, store.Range{From: d.Seq, To: d.Seq})

@@ -388,7 +388,7 @@ func (n *simNode) send(c *simConn) {
 			continue
 		}
 		p := &Part{}
-		at, some := r.leader.Part(c.mirror.number, 1+n.s.rnd.IntN(5), n.s.rnd.IntN(30), p) // 0 bytes: a large message is next
+		at, some := r.leader.Part(nil, c.mirror.number, 1+n.s.rnd.IntN(5), n.s.rnd.IntN(30), p) // 0 bytes: a large message is next
 		if f := r.leader.follower(c.mirror.number); f != nil && r.leader.gapped(f) {
 			n.s.seen["gaps"]++
 		}

@@ -88,7 +88,7 @@ func (s *speedSim) run(ms int64) {
 		for node := uint8(2); int(node) <= len(s.disks); node++ {
 			d := s.disks[node]
 			for s.Behind(node) {
-				d.given, _ = s.Part(node, 100, 1<<20, &Part{})
+				d.given, _ = s.Part(nil, node, 100, 1<<20, &Part{})
 			}
 			if d.step(s.now, s.rnd) {
 				s.Synced(s.now, node, 1, d.durable, &s.fx)

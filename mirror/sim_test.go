@@ -354,7 +354,7 @@ func (s *sim) consume() {
 		return
 	}
 	if r.core.MaySendOwed() && s.rnd.IntN(4) == 0 { // only in the broker's mode
-		r.core.SendOwed(&r.fx)
+		r.core.SendOwed(nil, &r.fx)
 		s.each(r)
 		return
 	}

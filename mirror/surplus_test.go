@@ -33,7 +33,7 @@ func TestAdopt_ComesBeforeTheSettlement(t *testing.T) {
 			l.Join(0, 2, 1, &want, &Effects{})
 
 			var p Part
-			l.Part(2, row.most, 1<<20, &p)
+			l.Part(nil, 2, row.most, 1<<20, &p)
 			if l.WithSurplus() != meta.Nodes(2) {
 				t.Fatalf("the nodes with a surplus are %v", l.WithSurplus())
 			}
@@ -45,7 +45,7 @@ func TestAdopt_ComesBeforeTheSettlement(t *testing.T) {
 			}
 			sent := false
 			for !p.Level && l.Behind(2) {
-				at, _ := l.Part(2, row.most, 1<<20, &p)
+				at, _ := l.Part(nil, 2, row.most, 1<<20, &p)
 				sent = sent || slices.ContainsFunc(p.Entries, func(e Entry) bool { return e.Seq == adopted })
 				l.Synced(0, 2, 1, at, &Effects{})
 			}

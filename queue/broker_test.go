@@ -78,7 +78,7 @@ func (b *broker) completeOperation() {
 	b.q.NoteLetters(b.now, &b.fx)
 	for b.q.MaySendOwed() {
 		var window Effects
-		b.q.SendOwed(&window)
+		b.q.SendOwed(nil, &window)
 		b.fx.DeadLetter = append(b.fx.DeadLetter, window.DeadLetter...)
 	}
 }

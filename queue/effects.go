@@ -1,8 +1,6 @@
 package queue
 
 import (
-	"slices"
-
 	"amqpd/store"
 )
 
@@ -130,17 +128,6 @@ type Effects struct {
 
 	used   stepUse
 	moving []numbered // scratch space for Queue.requeueMoved; empty between operations
-}
-
-// PersistentDead returns the sorted sequence numbers of the persistent messages in DeadLetter.
-func (f *Effects) PersistentDead() (seqs []uint64) {
-	for i := range f.DeadLetter {
-		if f.DeadLetter[i].Persistent {
-			seqs = append(seqs, f.DeadLetter[i].Seq)
-		}
-	}
-	slices.Sort(seqs)
-	return seqs
 }
 
 // Offered returns the number of publishes since the last Reset.

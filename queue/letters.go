@@ -52,11 +52,8 @@ func (q *Queue) OwedBefore() uint64 {
 func (q *Queue) MaySendOwed() bool { return q.left().owed > 0 && !q.windowFull(0, 0) }
 
 // SendOwed lists one window of the oldest owed dead letters in fx. It does so even if the queue has lost its dead-letter
-// exchange.
-func (q *Queue) SendOwed(fx *Effects) { q.SendOwedWhile(nil, fx) }
-
-// SendOwedWhile is SendOwed, but stops at the first dead letter for which wanted, unless nil, returns false.
-func (q *Queue) SendOwedWhile(wanted func(store.Pos, Reason) bool, fx *Effects) {
+// exchange. It stops at the first dead letter for which wanted, unless nil, returns false.
+func (q *Queue) SendOwed(wanted func(store.Pos, Reason) bool, fx *Effects) {
 	if !q.MaySendOwed() {
 		return
 	}
@@ -76,8 +73,7 @@ func (q *Queue) TooManyParked() bool {
 
 // windowFull reports whether no dead letter may follow n others, of size bytes.
 func (q *Queue) windowFull(n int, size int64) bool {
-	a := q.left()
-	return a.underway+n >= stepEntries/2 || a.underwayBytes+size >= int64(stepBytes) || q.TooManyParked()
+	return n >= stepEntries/2 || size >= int64(stepBytes) || q.TooManyParked()
 }
 
 // owe makes unacknowledged entries owed dead letters. note is 0 unless they have a note already. The caller must call

@@ -48,10 +48,8 @@ type arrears struct {
 	everOwed   int64
 	sentNotes  map[uint64][]uint64 // by chunk: the letter notes that have left the list, and still have dead letters
 
-	underway      int // see CountUnderway
-	underwayBytes int64
-	parked        int // see Park
-	parkedBytes   int64
+	parked      int // see Park
+	parkedBytes int64
 }
 
 // noArrears stands for the arrears of a queue that never had any. It is never changed.

@@ -59,7 +59,7 @@ func (r *stepper) finish() {
 	r.t.Helper()
 	for r.perform(); r.MaySendOwed() || r.Deadline() != 0 && r.Deadline() <= r.now; r.perform() {
 		r.Tick(r.now, &r.fx)
-		r.SendOwed(&r.fx)
+		r.SendOwed(nil, &r.fx)
 	}
 }
 
@@ -168,21 +168,15 @@ func overflowing(t *testing.T, prepare func(*Queue)) *stepper {
 }
 
 func TestSteps_DeliveriesDoNotWaitForDeadLetters(t *testing.T) {
-	for name, congest := range map[string]func(q *Queue, sign int){
-		"many under way":  func(q *Queue, sign int) { q.CountUnderway(sign*stepEntries, 0) },
-		"large under way": func(q *Queue, sign int) { q.CountUnderway(sign, int64(sign*stepBytes)) },
-		"parked":          func(q *Queue, sign int) { q.Park(sign*parkedSteps*stepEntries, 0) },
-	} {
-		r := overflowing(t, func(q *Queue) { congest(q, 1) })
-		r.consume(10)
-		if len(r.dead) > 0 || !r.Owes() || !slices.Equal(r.delivered, []store.Pos{99, 100}) {
-			t.Fatalf("%s: dead-lettered %v, delivered %v", name, r.dead, r.delivered)
-		}
-		congest(r.Queue, -1)
-		r.finish()
-		if len(r.dead) != 98 || !slices.IsSorted(r.dead) || r.Owes() {
-			t.Fatalf("%s: dead-lettered %v", name, r.dead)
-		}
+	r := overflowing(t, func(q *Queue) { q.Park(parkedSteps*stepEntries, 0) })
+	r.consume(10)
+	if len(r.dead) > 0 || !r.Owes() || !slices.Equal(r.delivered, []store.Pos{99, 100}) {
+		t.Fatalf("dead-lettered %v, delivered %v", r.dead, r.delivered)
+	}
+	r.Park(-parkedSteps*stepEntries, 0)
+	r.finish()
+	if len(r.dead) != 98 || !slices.IsSorted(r.dead) || r.Owes() {
+		t.Fatalf("dead-lettered %v", r.dead)
 	}
 }
 
@@ -194,7 +188,7 @@ func TestLetterNotes_LeaveNothingBehind(t *testing.T) {
 	for i := range 500 {
 		r.publish(Message{Pos: store.Pos(i + 1), TTL: -1})
 		r.NoteLetters(r.now, &r.fx)
-		r.SendOwed(&r.fx)
+		r.SendOwed(nil, &r.fx)
 		for _, d := range r.fx.DeadLetter {
 			r.EndLetters(appendSeq(nil, d.Seq), &r.fx)
 		}
@@ -219,7 +213,7 @@ func TestSteps_ExpiryReadsNoMessage(t *testing.T) {
 
 func TestSteps_UnfinishedWorkKeepsItsEntries(t *testing.T) {
 	for _, follows := range []bool{true, false} {
-		r := overflowing(t, func(q *Queue) { q.CountUnderway(stepEntries, 0) })
+		r := overflowing(t, func(q *Queue) { q.Park(parkedSteps*stepEntries, 0) })
 		r.fx.used.entries = stepEntries
 		r.Purge(r.now, &r.fx)
 		r.perform()

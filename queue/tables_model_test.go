@@ -261,7 +261,7 @@ func (w *world) tick() {
 	if at := w.q.Deadline(); at != 0 && at <= w.now {
 		w.q.Tick(w.now, &w.fx)
 	}
-	w.q.SendOwed(&w.fx)
+	w.q.SendOwed(nil, &w.fx)
 }
 
 // someKey returns a new key or a recent one.

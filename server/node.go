@@ -80,7 +80,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 		Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, MinLifetime: c.Shovels.MinLifetime,
 		TLS: logins.LinkTLS, TLS10: logins.LinkTLS10, AMQP10: c.AMQP10(),
 	})
-	federation.RunWithTLS(b, p.log, logins.LinkTLS)
+	federation.Run(b, p.log, logins.LinkTLS)
 	if _, guest := b.Definitions().User("guest"); guest && auth.ReachOf("guest", c.LoopbackUsers) > reach.Local {
 		p.log.Warn("the user guest may log in from other machines, and its default password is well known", "because_of", c.Source("loopback-users"))
 	}

@@ -14,11 +14,9 @@ import (
 	"amqpd/store/permuted"
 )
 
-// Check verifies the data directory of a stopped node. It prints one line to w for each problem, then
+// checkDir verifies the data directory of a stopped node. It prints one line to w for each problem, then
 // a summary. It reads every byte from the disk and modifies nothing. The error wraps ErrCorrupt if
 // there is damage. The segments of streams need Inspect.
-func Check(dir string, w io.Writer) error { return checkDir(Options{Dir: dir}, w) }
-
 func checkDir(o Options, w io.Writer) error {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -40,11 +38,11 @@ func checkDir(o Options, w io.Writer) error {
 	return errors.Join(c.check(), lock.Close())
 }
 
-// checker holds the state of one Check.
+// checker holds the state of one check.
 type checker struct {
 	w      io.Writer
 	s      *Store // not running
-	format int    // the directory's format; Check does not upgrade it
+	format int    // the directory's format; a check does not upgrade it
 	folded LSN    // definitions up to this LSN exist only in the table
 	bad    int
 
@@ -164,7 +162,7 @@ func (c *checker) check() error {
 }
 
 // root reads the checkpoint. If there is no intact checkpoint, the check continues in rebuild mode, as
-// Repair would.
+// repairDir would.
 func (c *checker) root(r *recovery) error {
 	err := r.readRoot()
 	if r.fresh || errors.Is(err, ErrCorrupt) {

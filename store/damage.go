@@ -25,7 +25,7 @@ func (d Damage) String() string {
 	return fmt.Sprintf("%s, bytes %d to %d: %s", d.File, d.From, d.To, d.What)
 }
 
-// remedy is the action that Repair takes for a Damage.
+// remedy is the action that repairDir takes for a Damage.
 type remedy uint8
 
 const (

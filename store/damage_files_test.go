@@ -336,7 +336,7 @@ func damagedFile(file string) func(*testing.T, *usedDir) string {
 // documented. After Repair, Check must find nothing and all surviving data must be present.
 func TestEachDamage(t *testing.T) {
 	whole := newUsedDir(t)
-	if err := Check(whole.copy(t).dir, t.Output()); err != nil {
+	if err := checkDir(Options{Dir: whole.copy(t).dir}, t.Output()); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range damageCases[:race.Pick(len(damageCases), 3)] {
@@ -344,7 +344,7 @@ func TestEachDamage(t *testing.T) {
 			d := whole.copy(t)
 			file := c.harm(t, d)
 			var told strings.Builder
-			if err := Check(d.dir, &told); !errors.Is(err, ErrCorrupt) || !strings.Contains(told.String(), file) {
+			if err := checkDir(Options{Dir: d.dir}, &told); !errors.Is(err, ErrCorrupt) || !strings.Contains(told.String(), file) {
 				t.Errorf("check: %v, should report %s:\n%s", err, file, told.String())
 			}
 			limits := func(s *Store) {
@@ -362,10 +362,10 @@ func TestEachDamage(t *testing.T) {
 				t.Errorf("open: %v", err)
 			}
 			told.Reset()
-			if err := Repair(d.dir, &told); err != nil {
+			if err := repairDir(Options{Dir: d.dir}, &told); err != nil {
 				t.Errorf("repair: %v", err)
 			}
-			if err := Check(d.dir, t.Output()); err != nil {
+			if err := checkDir(Options{Dir: d.dir}, t.Output()); err != nil {
 				t.Errorf("after the repair: %v", err)
 			}
 			s := open(t, d.options(t))
@@ -391,7 +391,7 @@ func TestRepairDeletesNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := Repair(d.dir, t.Output()); err != nil {
+	if err := repairDir(Options{Dir: d.dir}, t.Output()); err != nil {
 		t.Fatal(err)
 	}
 	kept := 0

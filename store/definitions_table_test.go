@@ -96,7 +96,7 @@ func TestRepairTakesBothTables(t *testing.T) {
 	if _, err := Open(o); err == nil || !strings.Contains(err.Error(), "amqpd check --repair") {
 		t.Errorf("open: %v", err)
 	}
-	if err := Repair(o.Dir, t.Output()); err != nil {
+	if err := repairDir(Options{Dir: o.Dir}, t.Output()); err != nil {
 		t.Fatal(err)
 	}
 	s = open(t, o)
@@ -182,10 +182,10 @@ func TestDamagedBoltIsRefused(t *testing.T) {
 	if own, err := readFormat(disk.SystemFS{}, o.Dir); err != nil || own.format != 1 || !slices.Equal(left, bolt) {
 		t.Errorf("the directory was changed: format %d, %v", own.format, err)
 	}
-	if err := Check(o.Dir, t.Output()); !errors.Is(err, ErrCorrupt) {
+	if err := checkDir(Options{Dir: o.Dir}, t.Output()); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("check: %v", err)
 	}
-	if err := Repair(o.Dir, t.Output()); err != nil {
+	if err := repairDir(Options{Dir: o.Dir}, t.Output()); err != nil {
 		t.Fatal(err)
 	}
 	if kept, _ := filepath.Glob(filepath.Join(o.Dir, DamagedDir, "*", definitionsName)); len(kept) != 1 {
@@ -221,7 +221,7 @@ func TestRepairTakesTheLatest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := Repair(o.Dir, t.Output()); err != nil {
+	if err := repairDir(Options{Dir: o.Dir}, t.Output()); err != nil {
 		t.Fatal(err)
 	}
 	pairs := ""

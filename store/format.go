@@ -111,7 +111,7 @@ const (
 	kindDefinitions                 // changes to the definitions
 	kindMark                        // the synced LSN at the time of writing
 	kindCarried                     // a message moved here from another segment
-	kindBlank                       // filler over damaged bytes, which Repair has saved elsewhere
+	kindBlank                       // filler over damaged bytes, which repairDir has saved elsewhere
 	kindCount
 )
 
@@ -209,7 +209,7 @@ func parseRecord(p []byte, segment, off uint32, max int) (record, error) {
 //	definitions  count × { key length varint, key, 0 to delete or 1 + value length varint, value }
 //	mark         synced LSN u64
 //	carried      original position u64, the message
-//	blank        arbitrary bytes; only Repair writes it, over damaged data
+//	blank        arbitrary bytes; only repairDir writes it, over damaged data
 
 func appendSettle(p []byte, queue uint64, ranges []Range) []byte {
 	p = binary.AppendUvarint(p, queue)

@@ -57,7 +57,7 @@ func TestOldFormatsOpen(t *testing.T) {
 				o := testOptions(t, t.TempDir())
 				unpack(t, name, o.Dir)
 				var told bytes.Buffer
-				if err := Check(o.Dir, &told); err != nil {
+				if err := checkDir(Options{Dir: o.Dir}, &told); err != nil {
 					t.Errorf("check: %v\n%s", err, told.String())
 				}
 				s := open(t, o)

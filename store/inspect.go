@@ -10,7 +10,7 @@ import (
 	"amqpd/internal/plumbing/disk"
 )
 
-// Inspect is Check or, with repair, Repair, extended to the files in StreamsDir, which the store cannot
+// Inspect is checkDir or, with repair, repairDir, extended to the files in StreamsDir, which the store cannot
 // read. streams checks those after the store has checked its own.
 func Inspect(dir string, w io.Writer, repair bool, streams func(Inspection) error) error {
 	return InspectFS(disk.SystemFS{}, dir, w, repair, streams)

@@ -52,7 +52,7 @@ type Options struct {
 
 	Log *slog.Logger // default slog.Default()
 
-	// OnDamage is a change to the definitions that Open applies if it finds damage or if Repair has
+	// OnDamage is a change to the definitions that Open applies if it finds damage or if repairDir has
 	// found any. The change is made durable before the checkpoint that hides the damage from the next
 	// start.
 	OnDamage Change

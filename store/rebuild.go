@@ -13,7 +13,7 @@ import (
 
 // Recovery without a checkpoint
 //
-// Everything is reached from the checkpoint, so Open fails without one. Repair can continue:
+// Everything is reached from the checkpoint, so Open fails without one. repairDir can continue:
 // Options.rebuild makes recovery replay every segment and accept the index runs that it finds. Settle
 // records in reclaimed segments are lost, so settled messages may reappear, but no live message is
 // lost.

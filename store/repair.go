@@ -12,15 +12,15 @@ import (
 	"amqpd/internal/plumbing/disk"
 )
 
-// repairedName is a marker file that says that Repair found damage, which Open can no longer detect.
+// repairedName is a marker file that says that repairDir found damage, which Open can no longer detect.
 // The next Open applies Options.OnDamage as if it had found the damage itself, and removes the file.
 const repairedName = "REPAIRED"
 
 // repairRounds limits the number of passes. One repair can uncover more damage.
 const repairRounds = 4
 
-// Repair makes the damaged directory of a stopped node usable again. It prints the same report as
-// Check, and the actions it takes. Nothing is deleted: damaged files and damaged byte ranges are first
+// repairDir makes the damaged directory of a stopped node usable again. It prints the same report as
+// checkDir, and the actions it takes. Nothing is deleted: damaged files and damaged byte ranges are first
 // moved or copied to DIR/damaged/TIME.
 //
 //   - Damaged bytes in the log are replaced with a blank record, so that the records around them can
@@ -31,8 +31,6 @@ const repairRounds = 4
 //   - Unreadable messages are settled, so that no queue waits for them.
 //
 // The error is nil if the directory is intact afterwards.
-func Repair(dir string, w io.Writer) error { return repairDir(Options{Dir: dir}, w) }
-
 func repairDir(o Options, w io.Writer) error {
 	o, err := o.withDefaults()
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // messages as usual, and is then moved there instead of being recycled. An empty file in DamagedDir carries that
 // decision across restarts.
 
-// DamagedDir is the subdirectory of the data directory for the data that a node or Repair has given up.
+// DamagedDir is the subdirectory of the data directory for the data that a node or repairDir has given up.
 const DamagedDir = "damaged"
 
 const (
@@ -102,7 +102,7 @@ func (s *Store) setAside(name string) error {
 // saveCorrupt sets aside the corrupt record at off of g. p has the file's bytes from there on.
 func (s *Store) saveCorrupt(g *segment, off uint32, p []byte) {
 	if s.o.rebuild {
-		return // Repair has saved it
+		return // repairDir has saved it
 	}
 	_, _, n, err := parseRecordHeader(p, g.id, len(p)-recordHeaderSize)
 	if err != nil || g.bad.Any() || g.saved.Add(1) > savedMax {
@@ -171,7 +171,7 @@ func (s *Store) retire(g *segment) error {
 }
 
 // EachSetAside calls f with the path and size of each file that was set aside in a data directory: by the store or
-// Repair, with a stream's replica, or with a Raft log.
+// repairDir, with a stream's replica, or with a Raft log.
 func EachSetAside(dir fs.FS, f func(file string, bytes int64) error) (err error) {
 	visit := func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

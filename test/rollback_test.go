@@ -24,7 +24,7 @@ var directoryFormats = formatList{"formats of the data directory", `^store/versi
 
 var formatLists = []formatList{
 	{"features", `^internal/broker/peers/peer/features\.go$`, `(?m)^\t(Feature\w+):`, 45},
-	{"Raft commands", `^internal/cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 60},
+	{"Raft commands", `^internal/cluster/meta/command\.go$`, `(?m)^\t\d+: +(\w+)\{\},`, 59},
 	{"optional fields of definitions", `^internal/cluster/meta/`, `if (.+) \|\| \w+\.reading && len\(\w+\.buf\) > 0`, 6},
 	{"records and marks in the definitions", `^internal/cluster/meta/`, `"((?:internal_|x-amqpd-)[\w-]+)"`, 31},
 	directoryFormats,

@@ -44,21 +44,14 @@ func (m *Message) SetHeader(key string, v amqp.Value) { m.setHeaders(v.Append(m.
 
 // PrependHeader makes a table the first element of the array in a header, as x-received-from needs. fields is an
 // encoded table without its length. A header that is missing or not an array counts as empty.
-func (m *Message) PrependHeader(key string, fields []byte) { m.extendHeader(key, fields, true) }
-
-// AppendHeader is like PrependHeader, but makes the table the last element.
-func (m *Message) AppendHeader(key string, fields []byte) { m.extendHeader(key, fields, false) }
-
-func (m *Message) extendHeader(key string, fields []byte, first bool) {
-	var before, after []byte
-	if old, _ := amqp.Lookup(m.Properties().Headers, key); old.Kind == amqp.KindArray && first {
+func (m *Message) PrependHeader(key string, fields []byte) {
+	var after []byte
+	if old, _ := amqp.Lookup(m.Properties().Headers, key); old.Kind == amqp.KindArray {
 		after = old.Data
-	} else if old.Kind == amqp.KindArray {
-		before = old.Data
 	}
 	b := append(m.headersWithout(key), amqp.KindArray)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(before)+5+len(fields)+len(after)))
-	b = appendLong(append(append(b, before...), amqp.KindTable), fields)
+	b = binary.BigEndian.AppendUint32(b, uint32(5+len(fields)+len(after)))
+	b = appendLong(append(b, amqp.KindTable), fields)
 	m.setHeaders(append(b, after...))
 }
 

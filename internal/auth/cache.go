@@ -45,7 +45,7 @@ func (c *Cache) Authorize(a *Authorizer, user, vhost string, access Access, kind
 	return nil
 }
 
-// AuthorizeTopic is a cached Authorizer.AuthorizeTopic.
+// AuthorizeTopic is Authorizer.authorizeTopic with a cache of the keys that were allowed.
 func (c *Cache) AuthorizeTopic(a *Authorizer, user, vhost string, access Access, exchange, routingKey string) error {
 	key := topicKey{access, exchange, routingKey}
 	if c.topics.has(key) {

@@ -123,11 +123,6 @@ func (a *Authenticator) Login(attempt Attempt) (User, error) {
 	return a.decide(Request{Claim: Claim{Credentials: claim}, Peer: attempt.Peer})
 }
 
-// LoginPassword checks a user name and password, for HTTP logins. The error is a *LoginError.
-func (a *Authenticator) LoginPassword(name, password string, peer net.IP) (User, error) {
-	return a.decide(Request{Claim: Claim{Credentials: Credentials{User: name, Password: password}}, Peer: peer})
-}
-
 func (a *Authenticator) decide(r Request) (User, error) {
 	if r.Proven && r.User == "" {
 		return User{}, &LoginError{"", ErrNameless}

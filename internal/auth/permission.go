@@ -109,13 +109,9 @@ func (a *Authorizer) Authorize(user, vhost string, access Access, kind Kind, nam
 	return nil
 }
 
-// AuthorizeTopic checks that a user may publish (Write) or bind (Read) with a routing key on a topic
+// authorizeTopic checks that a user may publish (Write) or bind (Read) with a routing key on a topic
 // exchange. Call it only for topic exchanges, after Authorize. If the user has no topic permission for
 // the exchange, every key is allowed. The error is a *Refusal.
-func (a *Authorizer) AuthorizeTopic(user, vhost string, access Access, exchange, key string) error {
-	return a.authorizeTopic(user, vhost, "", access, exchange, key)
-}
-
 func (a *Authorizer) authorizeTopic(user, vhost, clientID string, access Access, exchange, key string) error {
 	for _, row := range a.directory.TopicPermissions(user, vhost) {
 		if row.Exchange != exchange {

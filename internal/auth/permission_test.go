@@ -110,7 +110,7 @@ func TestAuthorizeTopic(t *testing.T) {
 		if !test.allowed {
 			want = fmt.Sprintf("access to topic '%s' in exchange '%s' in vhost 'v' refused for user '%s'", test.key, test.exchange, test.user)
 		}
-		if got := refusal(t, a.AuthorizeTopic(test.user, "v", test.access, test.exchange, test.key)); got != want {
+		if got := refusal(t, a.authorizeTopic(test.user, "v", "", test.access, test.exchange, test.key)); got != want {
 			t.Errorf("%+v: got %s", test, got)
 		}
 	}

@@ -55,12 +55,6 @@ func (a *Agent) ActOnPositions(name string, action MessageAction, positions []ui
 	return a.act(name, action, positions, (*localQueue).numbering)
 }
 
-// ActOnMessages is like ActOnPositions, for messages that are named by Browsed.Seq. Such a number may stand for
-// another message after a restart, or once the queue has been declared anew.
-func (a *Agent) ActOnMessages(name string, action MessageAction, seqs []uint64) (done []uint64, err error) {
-	return a.act(name, action, seqs, func(*localQueue) browse.Numbering { return browse.Numbering{} })
-}
-
 func (q *localQueue) numbering() browse.Numbering {
 	return browse.NewNumbering(q.b.textParameter(meta.InternalClusterID, ""), q.id, fmt.Sprint(q.b.ID(), q.b.started.UnixNano()))
 }

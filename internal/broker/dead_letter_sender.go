@@ -126,7 +126,7 @@ func (q *localQueue) appendWindow(t *batch, window []deadLetter, most int, mayRe
 	if former != nil {
 		most = min(most, former.letters)
 	}
-	q.core.SendOwedWhile(func(pos store.Pos, why queue.Reason) bool {
+	q.core.SendOwed(func(pos store.Pos, why queue.Reason) bool {
 		return len(t.fx.DeadLetter) < most && (mayRead == nil || mayRead(pos, why))
 	}, &t.fx)
 	window = slices.Grow(window, len(t.fx.DeadLetter))

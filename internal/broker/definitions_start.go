@@ -412,7 +412,7 @@ func (b *Broker) readDefinitions(r io.Reader, o ImportOptions, log *slog.Logger,
 	if b.options.Load().Lenient {
 		options.LeaveOut = func(err *meta.ImportError) { note("definitions: left out", err.Object, err.Error()) }
 	}
-	return meta.ImportWith(bytes.NewReader(text), b.state.View(), options)
+	return meta.Import(bytes.NewReader(text), b.state.View(), options)
 }
 
 // DefinitionsError means that the file in Options.Definitions is unreadable or invalid.

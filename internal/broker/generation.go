@@ -2,9 +2,6 @@ package broker
 
 import "amqpd/internal/rabbitmq"
 
-// RabbitMQVersion is the result of Broker.RabbitMQVersion in the default generation.
-const RabbitMQVersion = rabbitmq.Version
-
 // Version returns the version of amqpd that the node runs.
 func (b *Broker) Version() string { return b.initial.Version }
 

@@ -86,7 +86,7 @@ func (b *Broker) IgnoredPolicy(d *meta.Queue) *policy.Policy {
 		return nil
 	}
 	p := ps.Ordinary.Covering(d.DeclaredName(), kind.Target())
-	if p == nil || p.PassedOverIn(b.Generation(), kind) == nil {
+	if p == nil || p.PassedOver(b.Generation(), kind) == nil {
 		return nil
 	}
 	return p

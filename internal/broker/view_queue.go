@@ -399,11 +399,6 @@ func (h *Heads) Timestamp(vhost, name string) (seconds uint64, ok bool) {
 // Late reports whether the time for reading is used up.
 func (h *Heads) Late() bool { return h.left <= 0 }
 
-// HeadTimestamp is [Heads.Timestamp] for a single queue.
-func (b *Broker) HeadTimestamp(vhost, name string) (seconds uint64, ok bool) {
-	return b.Heads().Timestamp(vhost, name)
-}
-
 // first returns the cached head. If the cache is stale and mayRead is set, it also returns the
 // position to read, with a reference.
 func (q *localQueue) first(mayRead bool) (head, store.Pos) {

@@ -15,16 +15,7 @@ import (
 const serviceCommands = "commands"
 
 // Greet returns the cluster ID of the node at address, or "" if it has no cluster yet. It fails if
-// that node does not know the secret.
-func Greet(ctx context.Context, address, secret string) (cluster string, err error) {
-	r, err := NewKeyring(Credentials{Secrets: []string{secret}})
-	if err != nil {
-		return "", err
-	}
-	return r.Greet(ctx, address)
-}
-
-// Greet is like the function Greet, but uses all of the keyring's credentials.
+// that node accepts none of the keyring's credentials.
 func (r *Keyring) Greet(ctx context.Context, address string) (cluster string, err error) {
 	peer, conn, err := r.dial(ctx, address, serviceMeet)
 	if err != nil {

@@ -39,12 +39,6 @@ func WithoutHeader(header []byte, key string) []byte {
 	return EditHeaders(header, func(t amqp.Table) amqp.Table { return t.Without(key) })
 }
 
-// WithDeliveryCount sets x-delivery-count, which deliveries from a quorum queue carry
-// (amqp-behaviour §5.5).
-func WithDeliveryCount(header []byte, count uint16) []byte {
-	return Counts{Deliveries: count, ShowsZero: true}.In(header)
-}
-
 // Counts is what a delivery says of earlier ones. The zero value says nothing.
 type Counts struct {
 	Acquired   uint32

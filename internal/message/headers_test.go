@@ -44,9 +44,9 @@ func TestHeaderEdits(t *testing.T) {
 	}{
 		{"BCC is removed", func(h []byte) []byte { return WithoutHeader(h, "BCC") }, full, full.Headers[1:]},
 		{"no BCC", func(h []byte) []byte { return WithoutHeader(h, "BCC") }, amqp.PropertyList{AppID: "a"}, nil},
-		{"delivery count", func(h []byte) []byte { return WithDeliveryCount(h, 3) }, amqp.PropertyList{AppID: "a"},
+		{"delivery count", func(h []byte) []byte { return Counts{Deliveries: 3}.In(h) }, amqp.PropertyList{AppID: "a"},
 			amqp.Table{{Key: "x-delivery-count", Value: amqp.Long(3)}}},
-		{"delivery count again", func(h []byte) []byte { return WithDeliveryCount(WithDeliveryCount(h, 3), 4) },
+		{"delivery count again", func(h []byte) []byte { return Counts{Deliveries: 4}.In(Counts{Deliveries: 3}.In(h)) },
 			amqp.PropertyList{AppID: "a"}, amqp.Table{{Key: "x-delivery-count", Value: amqp.Long(4)}}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -278,17 +278,6 @@ func TestInequivalentTexts(t *testing.T) {
 	}
 }
 
-func TestInequivalentExchange(t *testing.T) {
-	if InequivalentExchange(args("hash-header", "a"), args("hash-header", "b")) != nil {
-		t.Error("compared more than alternate-exchange")
-	}
-	text := InequivalentExchange(nil, args("alternate-exchange", "a"))
-	want := "inequivalent arg 'alternate-exchange' for exchange 'x': received the value 'a' of type 'longstr' but current is none"
-	if text == nil || text("exchange 'x'") != want {
-		t.Errorf("want %s", want)
-	}
-}
-
 func TestParseAge(t *testing.T) {
 	tests := []struct {
 		text string

@@ -36,19 +36,10 @@ func InequivalentRelaxed(have, want amqp.Table) (text func(resource string) stri
 }
 
 // Changeable reports whether an argument can be changed on an existing queue of kind k. It is false
-// for arguments that the kind does not know.
-func Changeable(k Kind, argument string) bool { return ChangeableBeside(k, argument, nil) }
-
-// ChangeableBeside is Changeable for a queue that has or gets the arguments others; see Row.ClassicWith.
-func ChangeableBeside(k Kind, argument string, others amqp.Table) bool {
+// for arguments that the kind does not know. others are the arguments that the queue has or gets; see Row.ClassicWith.
+func Changeable(k Kind, argument string, others amqp.Table) bool {
 	row := index.byArgument[argument]
 	return row != nil && row.On == OnQueue && row.Running && row.takenBy(k, others)
-}
-
-// InequivalentExchange is like Inequivalent for an exchange. It compares only alternate-exchange
-// (amqp-behaviour §3.2).
-func InequivalentExchange(have, want amqp.Table) (text func(resource string) string) {
-	return difference("alternate-exchange", have, want)
 }
 
 func difference(name string, have, want amqp.Table) func(resource string) string {

@@ -42,7 +42,7 @@ func TestLeaderLocatorPolicyOnClassicQueues(t *testing.T) {
 	p := Policy{Name: "p", Definition: Definition{"queue-leader-locator": "balanced"}}
 	for generation, applies := range map[int]bool{0: false, 3: false, 4: true} {
 		m := (&Matcher{Generation: generation}).Renewed(nil).Renewed([]Policy{p})
-		passedOver := slices.Contains(p.PassedOverIn(generation, Classic), "queue-leader-locator")
+		passedOver := slices.Contains(p.PassedOver(generation, Classic), "queue-leader-locator")
 		if (m.Match("q", TargetClassic) != nil) != applies || passedOver == applies || m.Match("q", TargetQuorum) == nil {
 			t.Errorf("generation %d: want that it applies: %t", generation, applies)
 		}

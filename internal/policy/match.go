@@ -145,12 +145,9 @@ func (p *Policy) targets(generation int) targetSet {
 	return set
 }
 
-// PassedOver is PassedOverIn for generation 3.
-func (p *Policy) PassedOver(k Kind) (keys []string) { return p.PassedOverIn(3, k) }
-
-// PassedOverIn returns, in alphabetical order, the keys that make queues of kind k ignore the whole
+// PassedOver returns, in alphabetical order, the keys that make queues of kind k ignore the whole
 // policy in a generation. It returns nil if there are none or if apply-to excludes the kind.
-func (p *Policy) PassedOverIn(generation int, k Kind) (keys []string) {
+func (p *Policy) PassedOver(generation int, k Kind) (keys []string) {
 	if !applyTargets[p.ApplyTo].has(k.Target()) {
 		return nil
 	}

@@ -38,8 +38,8 @@ func TestDelivery_OnlyGroupsAndPreparedMessagesAreFixed(t *testing.T) {
 		fixed := row.Argument == "x-group-by" || row.Argument == "x-prepared-messages"
 		only := allDelivery().Without(row.Argument)
 		for _, k := range []Kind{Classic, Quorum} {
-			if Changeable(k, row.Argument) == fixed || (Inequivalent(k, allDelivery(), only) != nil) != fixed {
-				t.Errorf("%s on a %s queue: changeable %t", row.Argument, k, Changeable(k, row.Argument))
+			if Changeable(k, row.Argument, nil) == fixed || (Inequivalent(k, allDelivery(), only) != nil) != fixed {
+				t.Errorf("%s on a %s queue: changeable %t", row.Argument, k, Changeable(k, row.Argument, nil))
 			}
 		}
 		if (InequivalentRelaxed(allDelivery(), only) != nil) != fixed {
@@ -74,7 +74,7 @@ func TestDelivery_ClassicLimitNeedsRetriesBesideIt(t *testing.T) {
 		}
 		matched := NewMatcher([]Policy{p}).Match("q", TargetClassic)
 		s, _ := Resolve(Classic, nil, matched, nil)
-		if (matched != nil) != c.applies || (s.DeliveryLimit == 2) != c.applies || (p.PassedOver(Classic) == nil) != c.applies {
+		if (matched != nil) != c.applies || (s.DeliveryLimit == 2) != c.applies || (p.PassedOver(3, Classic) == nil) != c.applies {
 			t.Errorf("with the minimum %v: policy %v, limit %d", c.min, matched, s.DeliveryLimit)
 		}
 	}

@@ -16,10 +16,10 @@ import (
 	"amqpd/store"
 )
 
-// Check is store.Check for a data directory that may have streams. It also reads all their segments.
+// Check verifies a data directory that may have streams. It also reads all their segments.
 func Check(dir string, w io.Writer) error { return store.Inspect(dir, w, false, inspect) }
 
-// Repair is store.Repair for a data directory that may have streams. It sets each damaged segment
+// Repair repairs a data directory that may have streams. It sets each damaged segment
 // aside and writes it again, with stand-ins for the damaged records. Readers still get those records
 // from other replicas.
 func Repair(dir string, w io.Writer) error { return store.Inspect(dir, w, true, inspect) }

@@ -34,7 +34,7 @@ func notMirrored(q *Queue) *Finding {
 		return nil
 	}
 	var cause, advice string
-	switch ignored := mirror.PassedOverIn(q.Generation, policy.Classic); {
+	switch ignored := mirror.PassedOver(q.Generation, policy.Classic); {
 	case len(ignored) > 0:
 		cause = "it ignores the policy " + quoted(mirror.Name) + ", which has " + listed(ignored)
 		advice = "A classic queue ignores a whole policy if it does not support one of its keys. Remove " + listed(ignored) + " from " + quoted(mirror.Name)
@@ -72,7 +72,7 @@ func (q *Queue) classicTakes(keys ...string) bool {
 	for _, key := range keys {
 		probe.Definition[key] = int64(1)
 	}
-	return len(probe.PassedOverIn(q.Generation, policy.Classic)) == 0
+	return len(probe.PassedOver(q.Generation, policy.Classic)) == 0
 }
 
 // loopRemedy says which settings bound a redelivery loop. Even for a quorum queue the advice names only policy keys that

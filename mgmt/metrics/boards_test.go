@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
-	dto "github.com/prometheus/client_model/go"
+	"amqpd/internal/rabbitmq"
 
-	"amqpd/internal/broker"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // The names and labels that public dashboards and alerts query. Panels join their metric with
@@ -112,7 +112,7 @@ func TestBoards_OfAnEmptyNode(t *testing.T) {
 		}
 	}
 	want(t, found, 1, "rabbitmq_identity_info", "rabbitmq_node", "n@h", "rabbitmq_endpoint", "aggregated")
-	want(t, found, 1, "rabbitmq_build_info", "rabbitmq_version", broker.RabbitMQVersion)
+	want(t, found, 1, "rabbitmq_build_info", "rabbitmq_version", rabbitmq.Version)
 	for _, kind := range []string{"rabbit_classic_queue", "rabbit_quorum_queue", "rabbit_stream_queue"} {
 		want(t, found, 0, "rabbitmq_global_messages_delivered_total", "protocol", "amqp091", "queue_type", kind)
 	}

@@ -322,18 +322,3 @@ func TestAll_QueueOfASilentNodeIsStale(t *testing.T) {
 		}
 	})
 }
-
-// Half of the nodes are not a majority, and an unreplicated queue needs none.
-func TestCopies_Minority(t *testing.T) {
-	up, down := Copy{Alive: true}, Copy{}
-	for _, c := range []struct {
-		copies Copies
-		want   bool
-	}{
-		{Copies{down}, false}, {Copies{up, up, down}, false}, {Copies{up, down}, true}, {Copies{up, down, down}, true},
-	} {
-		if got := c.copies.Minority(); got != c.want {
-			t.Errorf("%+v: %t, want %t", c.copies, got, c.want)
-		}
-	}
-}

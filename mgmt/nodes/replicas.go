@@ -83,10 +83,6 @@ func (c Copies) LastOn(node string) bool {
 	return len(found) == 1 && found[0] == node
 }
 
-// Minority reports whether a replicated queue has no majority of its nodes up. To learn whether
-// it can confirm, use [All.Minority].
-func (c Copies) Minority() bool { return len(c) > 1 && len(c.Names(Online)) <= len(c)/2 }
-
 // Minority reports whether too few of a replicated queue's replicas are in sync and up to confirm a
 // message.
 func (a *All) Minority(d *meta.Queue) bool {

@@ -208,7 +208,7 @@ func (p *Preview) supportKeys(draft policy.Policy) *Fix {
 				needed, key, companionValue)
 			return &Fix{Kind: AddKey, Action: "Add " + needed, Text: text, Policy: with(&draft, needed, int64(companionValue))}
 		}
-		keys := draft.PassedOverIn(p.change.Generation, kind)
+		keys := draft.PassedOver(p.change.Generation, kind)
 		if removal == nil && (p.Queues.Governed == 0 || o.effects.has(LeavesPolicy)) && !slices.ContainsFunc(keys, policy.IsMirroring) {
 			without := draft
 			without.Definition = maps.Clone(draft.Definition)
@@ -223,12 +223,12 @@ func (p *Preview) supportKeys(draft policy.Policy) *Fix {
 // missingCompanion returns a key of p, and the key that p must also have for queues of that kind to accept p. Both are "" if
 // no such key helps.
 func missingCompanion(p *policy.Policy, kind policy.Kind, generation int) (key, needed string) {
-	for _, key := range p.PassedOverIn(generation, kind) {
+	for _, key := range p.PassedOver(generation, kind) {
 		needed := policy.Companion(key)
 		if needed == "" {
 			continue
 		}
-		if completed := with(p, needed, int64(companionValue)); completed.PassedOverIn(generation, kind) == nil {
+		if completed := with(p, needed, int64(companionValue)); completed.PassedOver(generation, kind) == nil {
 			return key, needed
 		}
 	}

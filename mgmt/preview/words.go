@@ -150,7 +150,7 @@ func (p *Preview) note(o obstacle, g *group) Note {
 	n.Text = fmt.Sprintf("%s%s will not apply to %s. ", p.within(o.policy.Vhost), quoted(n.Policy), g)
 	switch o.reason {
 	case UnsupportedKeys:
-		n.QueueType, n.Keys = o.kind.String(), o.policy.PassedOverIn(p.change.Generation, o.kind)
+		n.QueueType, n.Keys = o.kind.String(), o.policy.PassedOver(p.change.Generation, o.kind)
 		n.Text += WhyIgnored(o.policy, o.kind, p.change.Generation)
 	case SameSettings:
 		n.Text += fmt.Sprintf("Nothing is missing there, because %s applies and has all its settings.", quoted(n.Winner))
@@ -172,7 +172,7 @@ func WhyOutranked(p, winner *policy.Policy) string {
 
 // WhyIgnored explains why queues of a type ignore a whole policy, and what to do about it.
 func WhyIgnored(p *policy.Policy, kind policy.Kind, generation int) string {
-	keys := p.PassedOverIn(generation, kind)
+	keys := p.PassedOver(generation, kind)
 	noun := either(kind == policy.Stream, "stream", kind.String()+" queue")
 	if key, needed := missingCompanion(p, kind, generation); needed != "" {
 		return fmt.Sprintf("Classic queues need %s with %s, or they ignore the whole policy.", needed, key)

@@ -2,7 +2,7 @@
 // acknowledgements back. Package mirror implements the protocol rules; this package adds the
 // connections, goroutines and stores.
 //
-//	Effects.Wake ─► Sender.Wake ─► Leader.PartFor ─► Batch ═══► Copy.Take ─► log ─► disk
+//	Effects.Wake ─► Sender.Wake ─► Leader.Part ─► Batch ═══► Copy.Take ─► log ─► disk
 //	Leader.Join, Synced ◄────────────────── Sender ◄═══ Want, Synced ◄── Receiver ◄──┘
 //
 // A node has one connection to each node that leads a queue it mirrors. A batch is about 1 MiB, plus one

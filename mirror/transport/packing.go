@@ -241,7 +241,7 @@ func (s *Sender) addPart(k *mirror.Packer, r *store.Reader, queue uint64, most, 
 			}
 			return
 		}
-		if at, some = l.PartFor(k, s.node, most, bytes, part); some {
+		if at, some = l.Part(k, s.node, most, bytes, part); some {
 			s.places = s.places[:0]
 			for i := range part.Entries {
 				if e := &part.Entries[i]; !e.Note() {

@@ -311,7 +311,7 @@ func TestSettlementsWaitForMore(t *testing.T) {
 	} {
 		if step.wake { // everything has been sent
 			for l.Behind(2) {
-				at, _ := l.Part(2, 512, batchBytes, &part)
+				at, _ := l.Part(nil, 2, 512, batchBytes, &part)
 				l.Synced(0, 2, 1, at, &fx)
 			}
 			l.Apply(0, &done)
@@ -467,7 +467,7 @@ func TestLargeMessagesGoOneByOne(t *testing.T) {
 	var part mirror.Part
 	sent := 0
 	for l.Behind(2) {
-		if _, some := l.Part(2, 512, batchBytes, &part); !some || len(part.Entries) > 2 {
+		if _, some := l.Part(nil, 2, 512, batchBytes, &part); !some || len(part.Entries) > 2 {
 			t.Fatalf("%d messages in one part", len(part.Entries))
 		}
 		sent += len(part.Entries)

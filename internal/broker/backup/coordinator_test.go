@@ -36,7 +36,7 @@ func TestAQueueThatEnds(t *testing.T) {
 	}
 
 	var exported bytes.Buffer
-	err := meta.ExportWith(retired, &exported, meta.ExportOptions{Retired: true})
+	err := meta.Export(retired, &exported, meta.ExportOptions{Retired: true})
 	q, _ = retired.QueueByID(q.ID)
 	if err != nil || !Includes(q) || !bytes.Contains(exported.Bytes(), []byte(q.Name)) {
 		t.Errorf("a backup lacks a retired queue that was exclusive: %v, %s", err, &exported)

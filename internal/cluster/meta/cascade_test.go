@@ -302,7 +302,7 @@ func TestPages(t *testing.T) {
 	var pages []string
 	for next := ""; ; {
 		var page []string
-		for q := range s.QueuesFrom("/", next) {
+		for q := range s.View().QueuesFrom("/", next) {
 			if next = q.Name; len(page) == 2 {
 				break
 			}

@@ -51,7 +51,7 @@ var commands = [...]Command{
 	24: PutUserLimit{},
 	25: DeleteUserLimit{},
 	26: Batch{},
-	27: replaceArguments{},
+	27: nil, // no release has stored a command with this number
 	28: RegisterNode{},
 	29: FenceNode{},
 	30: ReplaceNode{},
@@ -123,9 +123,6 @@ func Decode(b []byte) (Command, error) {
 }
 
 func (c *coder) command(command *Command) {
-	if set, is := (*command).(SetQueueArguments); is && set.Arguments != nil {
-		*command = replaceArguments{set}
-	}
 	kind := commandKinds[reflect.TypeOf(*command)]
 	if kind == 0 && !c.reading {
 		panic(fmt.Sprintf("BUG: meta: %T is not a command", *command))

@@ -73,7 +73,7 @@ var samples = []Command{
 	PlaceQueue{"v", "q", 300, []string{"n@h", "n@i"}},
 	Merge{[]Command{DeleteVhost{"v"}, DeleteUser{"u"}}},
 	AdoptQueues{"n@h"},
-	SetQueueArguments{"v", "q", 300, amqp.Table{{Key: "a", Value: amqp.Long(6)}}, amqp.Table{{Key: "b", Value: amqp.Long(7)}}, []string{"a"}, nil},
+	SetQueueArguments{"v", "q", 300, amqp.Table{{Key: "a", Value: amqp.Long(6)}}, amqp.Table{{Key: "b", Value: amqp.Long(7)}}, []string{"a"}},
 	DeleteQueues{[]uint64{300, 301}},
 	EndQueues{[]QueueEnd{{Queue: 300, Epoch: 301, Retire: true, OwedBefore: 302, Bindings: 303}}, "reason", 304},
 	SpreadQueues{},
@@ -97,7 +97,7 @@ var samples = []Command{
 }
 
 func TestCommandsRoundTrip(t *testing.T) {
-	kinds := []string{"meta.replaceArguments"} // tested separately
+	var kinds []string
 	for _, c := range samples {
 		kinds = append(kinds, fmt.Sprintf("%T", c))
 		got, err := Decode(Encode(c))

@@ -60,7 +60,7 @@ func TestImportersBesideAWriter(t *testing.T) {
 	for range 3 {
 		importers.Go(func() {
 			for range 50 {
-				if commands, err := Import(strings.NewReader(file), s); err != nil || len(commands) != 2 {
+				if commands, err := Import(strings.NewReader(file), s.View(), ImportOptions{}); err != nil || len(commands) != 2 {
 					t.Errorf("%d commands, %v", len(commands), err)
 					return
 				}

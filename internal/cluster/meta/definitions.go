@@ -99,11 +99,6 @@ func (v *View) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
 	}
 }
 
-// RuntimeParameters calls [View.RuntimeParameters] on the current view.
-func (s *State) RuntimeParameters(vhost string) iter.Seq[*Parameter] {
-	return s.View().RuntimeParameters(vhost)
-}
-
 func operatorPolicyParameter(p Policy) *Parameter {
 	return &Parameter{p.Vhost, ComponentOperatorPolicy, p.Name, mustJSON(struct {
 		ApplyTo    string          `json:"apply-to"`

@@ -14,7 +14,7 @@ import (
 	"amqpd/internal/policy"
 )
 
-// ExportOptions configures ExportWith.
+// ExportOptions configures Export.
 type ExportOptions struct {
 	// PerVhost exports only Vhost, in the format that has no users or permissions and omits the
 	// virtual host name from queues, exchanges and bindings.
@@ -46,11 +46,10 @@ type ExportOptions struct {
 // exchanges, the default exchange's bindings, and exclusive queues with their bindings. Transient
 // objects are included. Importing the output into an empty state reproduces the state, within the
 // limits of JSON: integer arguments become 64 bits wide, and timestamps become integers.
-func Export(s *State, w io.Writer) error { return ExportWith(s.View(), w, ExportOptions{}) }
-
-// ExportWith is like Export, for a view and with options. It returns ErrNotFound if the requested
+//
+// Export returns ErrNotFound if the requested
 // virtual host does not exist, or the error from w.
-func ExportWith(v *View, w io.Writer, o ExportOptions) error {
+func Export(v *View, w io.Writer, o ExportOptions) error {
 	o.RabbitMQVersion = cmp.Or(o.RabbitMQVersion, RabbitMQVersion)
 	if o.Product == "" {
 		o.Product, o.ProductVersion = "RabbitMQ", o.RabbitMQVersion

@@ -19,7 +19,7 @@ import (
 
 func exported(t fataler, s *State) string {
 	var b bytes.Buffer
-	if err := Export(s, &b); err != nil {
+	if err := Export(s.View(), &b, ExportOptions{}); err != nil {
 		t.Fatalf("export: %v", err)
 	}
 	return b.String()
@@ -132,7 +132,7 @@ func TestExportReturnsWriteErrors(t *testing.T) {
 		apply(t, s, Bind{Binding{Vhost: "/", Source: "events", Destination: "orders", DestinationType: "queue", Key: strings.Repeat("k", i%200) + string(rune('a'+i/200%26))}})
 	}
 	for _, after := range []int{0, 100_000} {
-		if err := Export(s, &failing{after}); !errors.Is(err, errFull) {
+		if err := Export(s.View(), &failing{after}, ExportOptions{}); !errors.Is(err, errFull) {
 			t.Errorf("after %d bytes: %v", after, err)
 		}
 	}
@@ -181,7 +181,7 @@ func TestRandomExports(t *testing.T) {
 		}
 		text := exported(t, s)
 		copied := New()
-		commands, err := Import(strings.NewReader(text), copied)
+		commands, err := Import(strings.NewReader(text), copied.View(), ImportOptions{})
 		if err != nil {
 			t.Fatalf("%v in\n%s", err, text)
 		}
@@ -201,9 +201,9 @@ func TestRandomExports(t *testing.T) {
 // exportable returns the listing of a state without the objects that an export omits.
 func exportable(s *State) []string {
 	var lines []string
-	for vhost := range s.Vhosts() {
+	for vhost := range s.View().Vhosts() {
 		lines = append(lines, line("vhost", *vhost))
-		for x := range s.Exchanges(vhost.Name) {
+		for x := range s.View().Exchanges(vhost.Name) {
 			lines = append(lines, line("exchange", *x))
 		}
 		for q := range s.Queues(vhost.Name) {
@@ -214,7 +214,7 @@ func exportable(s *State) []string {
 		for b := range s.Bindings(vhost.Name) {
 			lines = append(lines, bindingLine(b))
 		}
-		lines = append(lines, line("policies", s.Policies(vhost.Name)), line("operator policies", s.OperatorPolicies(vhost.Name)))
+		lines = append(lines, line("policies", s.Policies(vhost.Name)), line("operator policies", s.View().OperatorPolicies(vhost.Name)))
 	}
 	return lines
 }
@@ -279,7 +279,7 @@ func TestWhatIsStoredCanBeExported(t *testing.T) {
 			}
 		}
 		text, copied := exported(t, s), New()
-		commands, err := Import(strings.NewReader(text), copied)
+		commands, err := Import(strings.NewReader(text), copied.View(), ImportOptions{})
 		if err != nil {
 			t.Fatalf("%v in\n%s", err, text)
 		}

@@ -14,7 +14,7 @@ import (
 // ImportRecordPrefix begins the names of the global parameters in which migrate and restore note what they have imported.
 const ImportRecordPrefix = "internal_imported_"
 
-// ImportOptions configures ImportWith.
+// ImportOptions configures Import.
 type ImportOptions struct {
 	// PerVhost imports everything into Vhost, ignoring the items' own vhost fields. Users, permissions
 	// and global parameters are skipped.
@@ -78,14 +78,7 @@ type ImportOptions struct {
 // bindings with a missing end. It replaces users, permissions, policies and parameters, and removes
 // nothing. Unknown fields are ignored. Clear-text passwords are hashed with a fresh salt, so importing
 // a file twice may produce different commands.
-//
-// The imported queues have no Home; use ImportWith to set one.
-func Import(r io.Reader, current *State) ([]Command, error) {
-	return ImportWith(r, current.View(), ImportOptions{})
-}
-
-// ImportWith is like Import, for a view and with options.
-func ImportWith(r io.Reader, current *View, o ImportOptions) ([]Command, error) {
+func Import(r io.Reader, current *View, o ImportOptions) ([]Command, error) {
 	text, err := io.ReadAll(r)
 	if err != nil {
 		return nil, fmt.Errorf("read definitions: %w", err)

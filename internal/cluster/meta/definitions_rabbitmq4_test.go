@@ -18,7 +18,7 @@ func TestImportRabbitMQ4(t *testing.T) {
 	s := imported(t, New(), string(text))
 	// That command leaves out internal exchanges, so one binding has no destination.
 	want := Counts{Vhosts: 3, Users: 2, Exchanges: 3*len(predeclared) + 10, Queues: 12, Bindings: 7}
-	if got := s.Counts(); got != want {
+	if got := s.View().Counts(); got != want {
 		t.Errorf("counts %+v, want %+v", got, want)
 	}
 	for operator, list := range map[bool][]Policy{false: s.View().Policies("all"), true: s.View().OperatorPolicies("all")} {
@@ -31,7 +31,7 @@ func TestImportRabbitMQ4(t *testing.T) {
 			}
 		}
 	}
-	shop, _ := s.Vhost("shop")
+	shop, _ := s.View().Vhost("shop")
 	if n, _ := shop.Limit(MaxQueues); n != 100 || shop.DefaultQueueType != "quorum" {
 		t.Errorf("virtual host: %+v", shop)
 	}
@@ -50,7 +50,7 @@ func TestImportLimitsAsPairs(t *testing.T) {
 	for limits, valid := range map[string]bool{
 		`[]`: true, `[["max-queues",1]]`: true, `[["max-queues"]]`: false, `[[1,1]]`: false, `[1]`: false, `[["max-queues","1"]]`: false,
 	} {
-		_, err := Import(strings.NewReader(`{"vhosts":[{"name":"v","limits":`+limits+`}]}`), New())
+		_, err := Import(strings.NewReader(`{"vhosts":[{"name":"v","limits":`+limits+`}]}`), New().View(), ImportOptions{})
 		if (err == nil) != valid {
 			t.Errorf("%s: %v", limits, err)
 		}
@@ -63,10 +63,10 @@ func TestExportHasTheDefaultQueueTypeOfTheNode(t *testing.T) {
 	apply(t, s, PutVhost{Vhost{Name: "/"}})
 	apply(t, s, PutQueue{Queue: Queue{Vhost: "/", Name: "older", Durable: true, Kind: "classic"}})
 	var file strings.Builder
-	if err := ExportWith(s.View(), &file, ExportOptions{DefaultQueueType: "quorum"}); err != nil {
+	if err := Export(s.View(), &file, ExportOptions{DefaultQueueType: "quorum"}); err != nil {
 		t.Fatal(err)
 	}
-	commands, err := Import(strings.NewReader(file.String()), imported)
+	commands, err := Import(strings.NewReader(file.String()), imported.View(), ImportOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

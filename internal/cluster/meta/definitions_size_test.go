@@ -31,7 +31,7 @@ func TestImportRefusesHugeValuesCheaply(t *testing.T) {
 		text := huge.Replace(file)
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		_, err := Import(strings.NewReader(text), New())
+		_, err := Import(strings.NewReader(text), New().View(), ImportOptions{})
 		runtime.ReadMemStats(&after)
 		factor := int(after.TotalAlloc-before.TotalAlloc) / len(text)
 		if err == nil || !strings.Contains(err.Error(), want) || factor > 20 {
@@ -44,7 +44,7 @@ func TestImportRefusesHugeValuesCheaply(t *testing.T) {
 func TestImportAcceptsLongTextOfSmallArguments(t *testing.T) {
 	arguments := `{"a":"\"` + strings.Repeat(",", 100_000) + `",` + strings.Repeat(" ", 1<<20) + `"b":1}`
 	file := `{"vhosts":[{"name":"v"}],"queues":[{"name":"q","vhost":"v","arguments":` + arguments + `}]}`
-	if _, err := Import(strings.NewReader(file), New()); err != nil {
+	if _, err := Import(strings.NewReader(file), New().View(), ImportOptions{}); err != nil {
 		t.Error(err)
 	}
 	if n := countValues([]byte(arguments), 1); n != 2 {

@@ -27,7 +27,7 @@ func testFile(t testing.TB) []byte {
 // imported imports definitions into s as one batch.
 func imported(t testing.TB, s *State, text string) *State {
 	t.Helper()
-	commands, err := Import(strings.NewReader(text), s)
+	commands, err := Import(strings.NewReader(text), s.View(), ImportOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func imported(t testing.TB, s *State, text string) *State {
 func TestImportRabbitMQ(t *testing.T) {
 	s := imported(t, New(), string(testFile(t)))
 	want := Counts{Vhosts: 2, Users: 3, Exchanges: 2*len(predeclared) + 5, Queues: 6, Bindings: 7}
-	if got := s.Counts(); got != want {
+	if got := s.View().Counts(); got != want {
 		t.Errorf("counts %+v, want %+v", got, want)
 	}
 	q, _ := s.Queue("/", "invoices")
@@ -57,15 +57,15 @@ func TestImportRabbitMQ(t *testing.T) {
 	if want := []Limit{{"max-channels", 64}, {"max-connections", 10}}; !slices.Equal(u.Limits, want) {
 		t.Errorf("limits of guest: %v", u.Limits)
 	}
-	v, _ := s.Vhost("orders/eu")
+	v, _ := s.View().Vhost("orders/eu")
 	if n, ok := v.Limit(MaxQueues); !ok || n != 2000 {
 		t.Errorf("max-queues of orders/eu: %d, %v", n, ok)
 	}
-	p, ok := s.OperatorPolicy("orders/eu", "caps")
+	p, ok := s.View().OperatorPolicy("orders/eu", "caps")
 	if !ok || !reflect.DeepEqual(p.Definition, policy.Definition{"max-length": int64(1000000), "message-ttl": int64(86400000)}) {
 		t.Errorf("operator policy: %+v", p)
 	}
-	if n := count(s.BindingsFrom("/", "attributes")); n != 2 {
+	if n := count(s.View().BindingsFrom("/", "attributes")); n != 2 {
 		t.Errorf("%d bindings that differ in arguments alone", n)
 	}
 }
@@ -74,13 +74,13 @@ func TestImportTwice(t *testing.T) {
 	text := string(testFile(t))
 	s := imported(t, New(), text)
 	before := exported(t, s)
-	queues := slices.Collect(s.QueuesByID())
+	queues := slices.Collect(s.View().QueuesByID())
 	imported(t, s, text)
 	imported(t, s, before)
 	if after := exported(t, s); after != before {
 		t.Errorf("imported again:\n%s\nnot\n%s", after, before)
 	}
-	if !slices.Equal(queues, slices.Collect(s.QueuesByID())) {
+	if !slices.Equal(queues, slices.Collect(s.View().QueuesByID())) {
 		t.Error("queues were replaced")
 	}
 }
@@ -88,7 +88,7 @@ func TestImportTwice(t *testing.T) {
 func TestPerVhost(t *testing.T) {
 	s := imported(t, New(), string(testFile(t)))
 	var b bytes.Buffer
-	if err := ExportWith(s.View(), &b, ExportOptions{PerVhost: true, Vhost: "orders/eu"}); err != nil {
+	if err := Export(s.View(), &b, ExportOptions{PerVhost: true, Vhost: "orders/eu"}); err != nil {
 		t.Fatal(err)
 	}
 	text := strings.ReplaceAll(b.String(), "\n", "")
@@ -106,21 +106,21 @@ func TestPerVhost(t *testing.T) {
 	}
 	into := New()
 	apply(t, into, PutVhost{Vhost{Name: "copy"}})
-	commands, err := ImportWith(&b, into.View(), ImportOptions{PerVhost: true, Vhost: "copy", Home: "n@h"})
+	commands, err := Import(&b, into.View(), ImportOptions{PerVhost: true, Vhost: "copy", Home: "n@h"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	apply(t, into, Batch{commands})
-	if n := into.Counts(); n.Queues != 2 || n.Bindings != 1 || len(into.Policies("copy")) != 1 || len(into.OperatorPolicies("copy")) != 1 {
+	if n := into.View().Counts(); n.Queues != 2 || n.Bindings != 1 || len(into.Policies("copy")) != 1 || len(into.View().OperatorPolicies("copy")) != 1 {
 		t.Errorf("copied %+v", n)
 	}
 	if q, ok := into.Queue("copy", "safe"); !ok || q.Home != "n@h" || q.Vhost != "copy" {
 		t.Errorf("queue safe: %+v", q)
 	}
-	if err := ExportWith(s.View(), &b, ExportOptions{PerVhost: true, Vhost: "none"}); !errors.Is(err, ErrNotFound) {
+	if err := Export(s.View(), &b, ExportOptions{PerVhost: true, Vhost: "none"}); !errors.Is(err, ErrNotFound) {
 		t.Errorf("export of a missing vhost: %v", err)
 	}
-	_, err = ImportWith(strings.NewReader(`{"queues":[{"name":"q","durable":true,"auto_delete":false}]}`), into.View(),
+	_, err = Import(strings.NewReader(`{"queues":[{"name":"q","durable":true,"auto_delete":false}]}`), into.View(),
 		ImportOptions{PerVhost: true, Vhost: "none"})
 	if !errors.Is(err, ErrNotFound) || !isNoVhost(err) {
 		t.Errorf("import into a missing vhost: %v", err)
@@ -209,11 +209,11 @@ func TestImportFaults(t *testing.T) {
 			`definitions: bindings[0], binding from 'amq.topic' to 'q' in vhost 'w': vhost 'w': not found`},
 	} {
 		s := New()
-		commands, err := ImportWith(strings.NewReader(test.text), s.View(), ImportOptions{QueueType: func(k policy.Kind) bool { return k != policy.Stream }})
+		commands, err := Import(strings.NewReader(test.text), s.View(), ImportOptions{QueueType: func(k policy.Kind) bool { return k != policy.Stream }})
 		if errorText(err) != test.err || commands != nil {
 			t.Errorf("%.200s:\n got %v\nwant %s", test.text, err, test.err)
 		}
-		if s.Counts() != (Counts{}) {
+		if s.View().Counts() != (Counts{}) {
 			t.Errorf("%.200s: the state changed", test.text)
 		}
 	}
@@ -226,7 +226,7 @@ func TestImportForms(t *testing.T) {
 		return u.HashingAlgorithm + " " + strings.Join(u.Tags, "+")
 	}
 	vhost := func(s *State) string {
-		v, _ := s.Vhost("v")
+		v, _ := s.View().Vhost("v")
 		return v.Description + " " + strings.Join(v.Tags, "+") + " " + v.DefaultQueueType
 	}
 	queue := func(s *State) string {
@@ -240,7 +240,7 @@ func TestImportForms(t *testing.T) {
 		q, _ := s.Queue("/", "q")
 		return fmt.Sprint(q.Durable, q.AutoDelete)
 	}
-	counts := func(s *State) string { return string(mustJSON(s.Counts())) }
+	counts := func(s *State) string { return string(mustJSON(s.View().Counts())) }
 	for _, test := range []struct {
 		name, text string
 		read       func(*State) string
@@ -290,7 +290,7 @@ func TestImportKeepsWhatHasNoEffect(t *testing.T) {
 		"policies":[{"name":"p","vhost":"/","pattern":"","definition":{"max-length":5,"zeal":1,"federation-upstream-set":"all"}}]}`
 	var told []string
 	s := New()
-	commands, err := ImportWith(strings.NewReader(text), s.View(), ImportOptions{
+	commands, err := Import(strings.NewReader(text), s.View(), ImportOptions{
 		ExchangeType:  func(name string) bool { return name == "direct" },
 		WithoutEffect: func(object, why string) { told = append(told, object+": "+why) },
 	})
@@ -316,7 +316,7 @@ func TestImportLeavesOut(t *testing.T) {
 		"bindings":[{"source":"amq.topic","vhost":"/","destination":"b","routing_key":"#"},{"source":"amq.topic","vhost":"/","destination":"c"}]}`
 	var left []string
 	s := New()
-	commands, err := ImportWith(strings.NewReader(text), s.View(), ImportOptions{
+	commands, err := Import(strings.NewReader(text), s.View(), ImportOptions{
 		QueueType: func(k policy.Kind) bool { return k != policy.Stream },
 		LeaveOut:  func(err *ImportError) { left = append(left, err.Error()) },
 	})
@@ -324,7 +324,7 @@ func TestImportLeavesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	apply(t, s, Batch{commands})
-	if n := s.Counts(); n.Queues != 2 || n.Bindings != 1 {
+	if n := s.View().Counts(); n.Queues != 2 || n.Bindings != 1 {
 		t.Errorf("%+v", n)
 	}
 	want := []string{
@@ -348,7 +348,7 @@ func TestImportKeepsWhatIsThere(t *testing.T) {
 		apply(t, s, c)
 	}
 	imported(t, s, inVhost("queues", `{"name":"q","vhost":"/","durable":true,"auto_delete":false}`))
-	if v, _ := s.Vhost("/"); v.Description != "kept" || len(v.Limits) != 1 {
+	if v, _ := s.View().Vhost("/"); v.Description != "kept" || len(v.Limits) != 1 {
 		t.Errorf("vhost %+v", v)
 	}
 	if u, _ := s.User("guest"); u.PasswordHash != "" || len(u.Limits) != 1 {
@@ -361,14 +361,14 @@ func TestImportKeepsWhatIsThere(t *testing.T) {
 
 func TestImportHashesPasswords(t *testing.T) {
 	const text = `{"users":[{"name":"u","password":"secret"}]}`
-	if _, err := Import(strings.NewReader(text), New()); err == nil {
+	if _, err := Import(strings.NewReader(text), New().View(), ImportOptions{}); err == nil {
 		t.Error("a password in clear text was accepted without HashPassword")
 	}
 	for text, want := range map[string]string{
 		text: "chosen secret",
 		`{"users":[{"name":"u","password":"secret","hashing_algorithm":"named"}]}`: "named secret",
 	} {
-		commands, err := ImportWith(strings.NewReader(text), New().View(), ImportOptions{
+		commands, err := Import(strings.NewReader(text), New().View(), ImportOptions{
 			HashPassword: func(algorithm, password string) (string, string, error) {
 				if algorithm == "" {
 					algorithm = "chosen"
@@ -394,7 +394,7 @@ func FuzzImport(f *testing.F) {
 			return // the salt differs on each import
 		}
 		s := New()
-		commands, err := Import(bytes.NewReader(text), s)
+		commands, err := Import(bytes.NewReader(text), s.View(), ImportOptions{})
 		if err != nil {
 			return
 		}

@@ -43,7 +43,7 @@ func TestDelayQueues(t *testing.T) {
 		t.Errorf("a snapshot adds %+v", found)
 	}
 
-	if gone := apply(DeleteExchange{Vhost: "/", Name: "old"}).Removed.Queues; !slices.Equal(gone, added[:1]) || s.QueueCount("/") != 1 {
+	if gone := apply(DeleteExchange{Vhost: "/", Name: "old"}).Removed.Queues; !slices.Equal(gone, added[:1]) || s.View().QueueCount("/") != 1 {
 		t.Errorf("deleting the exchange removes %+v", gone)
 	}
 	apply(DeleteVhost{Name: "/"})

@@ -140,7 +140,7 @@ func TestReadersSeeNothingOfALoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if n := s.Counts(); n != (Counts{}) {
+	if n := s.View().Counts(); n != (Counts{}) {
 		t.Errorf("while loading: %+v", n)
 	}
 	if err := s.Loaded(); err != nil {
@@ -149,7 +149,7 @@ func TestReadersSeeNothingOfALoad(t *testing.T) {
 	if _, ok := s.Exchange("/", "amq.topic"); !ok {
 		t.Error("no predeclared exchanges after loading")
 	}
-	if n := s.Counts(); n.Queues != 1 || n.Bindings != 1 {
+	if n := s.View().Counts(); n.Queues != 1 || n.Bindings != 1 {
 		t.Errorf("after loading: %+v", n)
 	}
 }

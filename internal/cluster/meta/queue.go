@@ -67,12 +67,6 @@ type SetQueueArguments struct {
 	ID          uint64
 	Had, Set    amqp.Table
 	Remove      []string
-
-	// Arguments, if not nil, replaces all arguments unconditionally, and Had, Set and Remove are
-	// ignored.
-	//
-	// Deprecated: Use Had, Set and Remove, which do not overwrite concurrent changes.
-	Arguments amqp.Table
 }
 
 // DeleteTransient removes the non-durable queues of node Home, including exclusive ones. These live
@@ -118,7 +112,7 @@ func (c SetQueueArguments) apply(t *txn) error {
 	if err != nil {
 		return err
 	}
-	if c.Arguments == nil && !q.Arguments.Equal(c.Had) {
+	if !q.Arguments.Equal(c.Had) {
 		return &Error{Err: ErrChanged, Kind: "queue", Vhost: c.Vhost, Name: c.Name}
 	}
 	changed := *q
@@ -132,9 +126,6 @@ func (c SetQueueArguments) apply(t *txn) error {
 
 // Changed returns the queue's arguments after the command.
 func (c SetQueueArguments) Changed() amqp.Table {
-	if c.Arguments != nil {
-		return c.Arguments
-	}
 	args := c.Had
 	for _, f := range c.Set {
 		args = args.With(f.Key, f.Value)

@@ -173,7 +173,7 @@ var makers = map[int]func(t *rapid.T) Command{
 	39: func(t *rapid.T) Command {
 		return SetQueueArguments{
 			anyVhost.Draw(t, "vhost"), anyQueue.Draw(t, "queue"), oneOf([]uint64{0, 0, 0, 1, 2, 3, 4}).Draw(t, "id"),
-			anyArguments.Draw(t, "had"), anyArguments.Draw(t, "set"), oneOf([][]string{nil, {"a"}}).Draw(t, "remove"), nil,
+			anyArguments.Draw(t, "had"), anyArguments.Draw(t, "set"), oneOf([][]string{nil, {"a"}}).Draw(t, "remove"),
 		}
 	},
 	40: func(t *rapid.T) Command {
@@ -302,7 +302,7 @@ func anyCommand(t *rapid.T, rows []int) Command {
 
 func TestMakersCoverEveryCommand(t *testing.T) {
 	for row, c := range commands {
-		if _, deprecated := c.(replaceArguments); c != nil && !deprecated && (makers[row] == nil || !slices.Contains(allRows, row)) {
+		if c != nil && (makers[row] == nil || !slices.Contains(allRows, row)) {
 			t.Errorf("no test makes %T", c)
 		}
 	}

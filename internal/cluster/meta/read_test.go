@@ -26,14 +26,14 @@ func TestReads(t *testing.T) {
 	for _, vhost := range []string{"/", "missing"} {
 		there := vhost == "/"
 		found := map[string]bool{}
-		_, found["Vhost"] = s.Vhost(vhost)
+		_, found["Vhost"] = s.View().Vhost(vhost)
 		_, found["Permission"] = s.Permission("guest", vhost)
-		_, found["TopicPermission"] = s.TopicPermission("guest", vhost, "amq.topic")
+		_, found["TopicPermission"] = s.View().TopicPermission("guest", vhost, "amq.topic")
 		_, found["Exchange"] = s.Exchange(vhost, "")
 		_, found["Queue"] = s.Queue(vhost, "q")
-		_, found["Policy"] = s.Policy(vhost, "high")
-		_, found["OperatorPolicy"] = s.OperatorPolicy(vhost, "high")
-		_, found["Parameter"] = s.Parameter(vhost, "shovel", "s")
+		_, found["Policy"] = s.View().Policy(vhost, "high")
+		_, found["OperatorPolicy"] = s.View().OperatorPolicy(vhost, "high")
+		_, found["Parameter"] = s.View().Parameter(vhost, "shovel", "s")
 		for what, is := range found {
 			if is != there {
 				t.Errorf("%s in %q: %v", what, vhost, is)
@@ -44,20 +44,20 @@ func TestReads(t *testing.T) {
 			one = 1
 		}
 		for what, got := range map[string]int{
-			"Permissions":           count(s.Permissions(vhost)),
+			"Permissions":           count(s.View().Permissions(vhost)),
 			"TopicPermissions":      count(s.TopicPermissions("guest", vhost)) / 2,
-			"VhostTopicPermissions": count(s.VhostTopicPermissions(vhost)) / 2,
-			"Exchanges":             count(s.Exchanges(vhost)) / len(predeclared),
-			"ExchangesFrom":         count(s.ExchangesFrom(vhost, "amq.topic")),
+			"VhostTopicPermissions": count(s.View().VhostTopicPermissions(vhost)) / 2,
+			"Exchanges":             count(s.View().Exchanges(vhost)) / len(predeclared),
+			"ExchangesFrom":         count(s.View().ExchangesFrom(vhost, "amq.topic")),
 			"Queues":                count(s.Queues(vhost)),
-			"QueueCount":            s.QueueCount(vhost),
+			"QueueCount":            s.View().QueueCount(vhost),
 			"Bindings":              count(s.Bindings(vhost)),
-			"BindingsFrom":          count(s.BindingsFrom(vhost, "amq.topic")),
+			"BindingsFrom":          count(s.View().BindingsFrom(vhost, "amq.topic")),
 			"BindingsTo":            count(s.BindingsTo(vhost, "queue", "q")),
-			"Parameters":            count(s.Parameters(vhost)),
+			"Parameters":            count(s.View().Parameters(vhost)),
 			"Policies":              len(s.Policies(vhost)) / 3,
-			"OperatorPolicies":      len(s.OperatorPolicies(vhost)) / 3,
-			"RuntimeParameters":     count(s.RuntimeParameters(vhost)) / 4,
+			"OperatorPolicies":      len(s.View().OperatorPolicies(vhost)) / 3,
+			"RuntimeParameters":     count(s.View().RuntimeParameters(vhost)) / 4,
 		} {
 			if got != one {
 				t.Errorf("%s in %q: %d", what, vhost, got)
@@ -71,14 +71,14 @@ func TestReads(t *testing.T) {
 	if !slices.Equal(order, []string{"high", "also-high", "low"}) {
 		t.Errorf("policies in the order %q", order)
 	}
-	if p, ok := s.TopicPermission("guest", "/", "other"); !ok || p.Read != "o" {
+	if p, ok := s.View().TopicPermission("guest", "/", "other"); !ok || p.Read != "o" {
 		t.Errorf("topic permission for other: %+v", p)
 	}
-	if p, ok := s.GlobalParameter(ClusterName); !ok || string(p.Value) != `"c"` {
+	if p, ok := s.View().GlobalParameter(ClusterName); !ok || string(p.Value) != `"c"` {
 		t.Errorf("cluster name: %+v", p)
 	}
 	want := Counts{Vhosts: 1, Users: 1, Exchanges: len(predeclared), Queues: 1, Bindings: 1}
-	if got := s.Counts(); got != want {
+	if got := s.View().Counts(); got != want {
 		t.Errorf("counts %+v, want %+v", got, want)
 	}
 }

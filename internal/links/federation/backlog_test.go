@@ -17,6 +17,7 @@ import (
 	"amqpd/internal/auth"
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/pki"
 	"amqpd/internal/policy"
 	"amqpd/store"
 )
@@ -93,7 +94,7 @@ func federateSelf(t *testing.T, late *lateMessage, backends ...auth.Step) *selfF
 			Vhost: "/", Name: "p", Pattern: "^amq.fanout$", ApplyTo: "all", Definition: policy.Definition{policy.FederationUpstream: "u"},
 		}},
 	}}))
-	Run(b, slog.New(slog.DiscardHandler))
+	Run(b, slog.New(slog.DiscardHandler), pki.Options{})
 	return f
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/pki"
 	"amqpd/internal/policy"
 	"amqpd/store"
 )
@@ -35,7 +36,7 @@ func TestExchangeLink_RepairsItsUpstream(t *testing.T) {
 			Vhost: "/", Name: "p", Pattern: "^amq.topic$", ApplyTo: "all", Definition: policy.Definition{policy.FederationUpstream: "u"},
 		}},
 	}}))
-	Run(b, slog.New(slog.DiscardHandler))
+	Run(b, slog.New(slog.DiscardHandler), pki.Options{})
 	helper := func() string {
 		t.Helper()
 		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(time.Millisecond) {

@@ -36,10 +36,8 @@ const (
 const argPurpose = "x-internal-purpose"
 
 // Run has the broker run the federation links that its definitions ask for, until it stops.
-func Run(b *broker.Broker, log *slog.Logger) { RunWithTLS(b, log, pki.Options{}) }
-
-// RunWithTLS is like Run. secure has the options for amqps that a URI does not set itself.
-func RunWithTLS(b *broker.Broker, log *slog.Logger, secure pki.Options) {
+// secure has the options for amqps that a URI does not set itself.
+func Run(b *broker.Broker, log *slog.Logger, secure pki.Options) {
 	demand := &demandWatch{b: b}
 	b.RunLinks(broker.LinkKind{
 		Name: KindExchange, Derive: exchangeLinks, PerExchange: true,

@@ -19,10 +19,6 @@ type Deaths []amqp.Table
 // rejected is the x-death reason for a message that a client rejected.
 const rejected = "rejected"
 
-// Cycle reports whether routing a message dead-lettered for reason to queue would form a cycle: it was
-// dead-lettered from that queue before, and no client has rejected or republished it since.
-func (ds Deaths) Cycle(queue, reason string) bool { return ds.encode().Cycle(queue, reason) }
-
 // text returns a string field of an x-death entry, or "" if it is missing.
 func text(entry amqp.Table, key string) string {
 	v, _ := entry.Get(key)

@@ -73,9 +73,3 @@ func (f systemFile) LostName() bool {
 	f.inode.Store(own.Ino)
 	return err == nil && own.Ino != named.Ino
 }
-
-// SyncNamed implements NamedSyncer.
-func (f systemFile) SyncNamed() (named bool, err error) {
-	err = f.Sync()
-	return err == nil && !f.LostName(), err
-}

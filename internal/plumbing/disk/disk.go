@@ -119,13 +119,6 @@ type (
 	// such a file succeed, but the next process does not find them.
 	NameChecker interface{ LostName() bool }
 
-	// NamedSyncer is a file that syncs, and then reports whether it still has its name.
-	//
-	// Deprecated: call Sync, and then NameChecker.LostName.
-	NamedSyncer interface {
-		SyncNamed() (named bool, err error)
-	}
-
 	// Puncher is a file that supports punching holes. A hole uses no disk space and reads as zeros.
 	Puncher interface{ Punch(off, n int64) error }
 )

@@ -80,8 +80,8 @@ func canTell(t *testing.T, f systemFile) bool {
 	return fs.Type != unix.TMPFS_MAGIC && err == nil && pages.Cache > 0
 }
 
-// SyncNamed never vouches for a name that is gone or belongs to another file.
-func TestSyncNamed(t *testing.T) {
+// LostName notices a name that is gone or belongs to another file.
+func TestLostNameAfterSync(t *testing.T) {
 	for name, harm := range map[string]func(path string) error{
 		"removed": os.Remove,
 		"renamed": func(path string) error { return os.Rename(path, path+".1") },
@@ -99,7 +99,8 @@ func TestSyncNamed(t *testing.T) {
 			expect := func(want bool) {
 				t.Helper()
 				_, wrote := f.WriteAt([]byte("message"), 0)
-				named, err := f.(NamedSyncer).SyncNamed()
+				err := f.Sync()
+				named := !f.(NameChecker).LostName()
 				if named != want || err != nil || wrote != nil {
 					t.Errorf("named is %v: %v, %v", named, wrote, err)
 				}
@@ -111,17 +112,5 @@ func TestSyncNamed(t *testing.T) {
 			}
 			expect(false)
 		})
-	}
-}
-
-func TestSyncNamed_Fails(t *testing.T) {
-	f, err := SystemFS{}.Create(filepath.Join(t.TempDir(), "file"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = f.Close()
-	named, err := f.(NamedSyncer).SyncNamed()
-	if named || !errors.Is(err, unix.EBADF) {
-		t.Errorf("named is %v: %v", named, err)
 	}
 }

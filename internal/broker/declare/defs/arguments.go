@@ -16,7 +16,7 @@ func ChangeArguments(q *meta.Queue, kind policy.Kind, set amqp.Table, remove []s
 		if v, had := c.Had.Get(f.Key); had && v.Equivalent(f.Value) {
 			continue
 		}
-		if !policy.ChangeableBeside(kind, f.Key, all) {
+		if !policy.Changeable(kind, f.Key, all) {
 			fixed = append(fixed, f.Key)
 		}
 		c.Set = append(c.Set, f)
@@ -25,7 +25,7 @@ func ChangeArguments(q *meta.Queue, kind policy.Kind, set amqp.Table, remove []s
 		if _, had := c.Had.Get(name); !had {
 			continue
 		}
-		if !policy.ChangeableBeside(kind, name, all) {
+		if !policy.Changeable(kind, name, all) {
 			fixed = append(fixed, name)
 		}
 		c.Remove = append(c.Remove, name)

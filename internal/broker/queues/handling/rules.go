@@ -80,7 +80,7 @@ func (r *Rules) Read(h *Message, env, header []byte, verbatim bool, now int64) (
 	done := spent.In(p.Headers)
 	h.RolledBack = r.prepared && done&spent.RolledBack != 0
 	if r.delays && done&spent.Delay == 0 {
-		h.Due = exchange.DueWithOffset(p.Headers, now, steady.Offset)
+		h.Due = exchange.Due(p.Headers, now, steady.Offset)
 	}
 	var key []byte
 	var digits [20]byte

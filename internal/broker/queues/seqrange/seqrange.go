@@ -33,27 +33,6 @@ func Append(rs []store.Range, seq uint64) []store.Range {
 	return append(rs, store.Range{From: seq, To: seq})
 }
 
-// Without returns ranges minus the sorted numbers in seqs.
-func Without(ranges []store.Range, seqs []uint64) []store.Range {
-	if len(seqs) == 0 {
-		return ranges
-	}
-	var left []store.Range
-	for _, r := range ranges {
-		i, _ := slices.BinarySearch(seqs, r.From)
-		for ; i < len(seqs) && seqs[i] <= r.To; i++ {
-			if seqs[i] > r.From {
-				left = append(left, store.Range{From: r.From, To: seqs[i] - 1})
-			}
-			r.From = seqs[i] + 1
-		}
-		if r.From <= r.To {
-			left = append(left, r)
-		}
-	}
-	return left
-}
-
 // Count returns how many numbers some disjoint ranges have.
 func Count(rs []store.Range) (n int) {
 	for _, r := range rs {

@@ -100,9 +100,3 @@ func (d *Discards) Loss(now int64) (percent int64, reason string) {
 }
 
 func percentOf(part, rest float64) int64 { return int64(math.Round(100 * part / (part + rest))) }
-
-// LossPercent returns the first result of Loss.
-func (d *Discards) LossPercent(now int64) int64 {
-	percent, _ := d.Loss(now)
-	return percent
-}

@@ -28,10 +28,6 @@ type Queue struct {
 	Vhost, Name string
 	// Octets is the average size of its messages in bytes, 0 if unknown. It sizes the first batch.
 	Octets int
-	// Shared meant that the queue allows no exclusive consumer.
-	//
-	// |Deprecated: it has no effect, because no exclusive consumer is used.
-	Shared bool
 
 	AutoDelete, Quorum bool // on the source
 	DeliveryLimit      bool // the source drops a message that is requeued too often
