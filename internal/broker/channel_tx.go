@@ -93,7 +93,7 @@ func (ch *channel) txCommit(*amqp.TxCommit) error {
 	return nil
 }
 
-// CommitWith implements protocol.Committer.
+// CommitWith implements protocol.Channel.
 func (ch *channel) CommitWith(others []protocol.Channel, work func() error) error {
 	var parts []*transaction
 	all := append([]protocol.Channel{ch}, others...)

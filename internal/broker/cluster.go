@@ -32,17 +32,14 @@ import (
 
 // Cluster is the part of *cluster.Node that a broker uses. The methods are documented there.
 type Cluster interface {
+	peer.Cluster
+
 	Registered(ctx context.Context) error
 	Serve(ctx context.Context) error
 	Propose(ctx context.Context, entry []byte) (any, error)
-	Barrier(ctx context.Context) error
-	Spread(ctx context.Context)
-	Handle(service string, serve func(cluster.Peer, net.Conn))
-	Dial(ctx context.Context, id, service string) (net.Conn, error)
-	Members() []cluster.Member
 	Status() cluster.Status
 	Leased() bool
-	LeaseUntil() time.Time
+	Outage() *cluster.Outage
 	Tell(news []byte) error
 	Forget(ctx context.Context, id string) error
 	Drain(ctx context.Context) error

@@ -10,14 +10,14 @@ import (
 	"amqpd/internal/cluster/meta"
 )
 
-// Lease implements pacedCluster.
+// Lease implements Cluster.
 func (n *testNode) Lease() (held, current bool) {
 	n.looks.Add(1)
 	held = !n.lost.Load()
 	return held, held && !n.slow.Load()
 }
 
-// CatchUp implements pacedCluster.
+// CatchUp implements Cluster.
 func (n *testNode) CatchUp(ctx context.Context) error { return n.Barrier(ctx) }
 
 // suspend fences b without its knowledge, as after a silence. resume lets it return, and expire takes

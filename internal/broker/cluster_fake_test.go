@@ -134,6 +134,10 @@ func (n *testNode) Registered(context.Context) error { return nil }
 func (n *testNode) Serve(context.Context) error      { return nil }
 func (n *testNode) Spread(context.Context)           { n.spreads.Add(1) }
 func (n *testNode) AppliedEverywhere() uint64        { return n.everywhere.Load() }
+func (n *testNode) PlannedSize(context.Context) int  { return 0 }
+func (n *testNode) RoundTrip(string) time.Duration   { return 0 }
+func (n *testNode) DropStalled(string)               {}
+func (n *testNode) Outage() *cluster.Outage          { return nil }
 func (n *testNode) LeaseUntil() time.Time            { return time.Time{} }
 func (n *testNode) Resign(context.Context) error     { return nil }
 func (n *testNode) Drain(context.Context) error      { return nil }

@@ -187,10 +187,10 @@ func (c *conn) expire(o *auth.Outside) {
 	}
 }
 
-// LongLogins implements protocol.Tokens.
+// LongLogins implements protocol.Conn.
 func (c *conn) LongLogins() bool { return c.b.initial.Backends.HasBackend() }
 
-// UpdateSecret implements protocol.Tokens.
+// UpdateSecret implements protocol.Conn.
 func (c *conn) UpdateSecret(secret string) error {
 	user, isToken, err := c.login.user.Outside.Renew(c.b.life.asking, secret)
 	if !isToken { // the secret is ignored, as in RabbitMQ

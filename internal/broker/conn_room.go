@@ -58,7 +58,7 @@ func (c *conn) connected() bool {
 	return !c.life.ending.Load() && !c.life.inputEnded.Load() && !socket.PeerClosed(c.nc)
 }
 
-// AwaitRoom implements protocol.RoomWaiter.
+// AwaitRoom implements protocol.LinkConn.
 func (c *conn) AwaitRoom(reason string, room <-chan struct{}) bool {
 	c.in.ReleaseClaim() // or the large messages of other clients would wait too
 	return c.batch.waitForRoom(reason, func(wanted func() bool) {

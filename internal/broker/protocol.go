@@ -52,7 +52,7 @@ func (c *conn) Login(mechanism string, response []byte) error {
 	return c.LoginClient(mechanism, response, "", "")
 }
 
-// LoginClient implements protocol.ClientLogin.
+// LoginClient implements protocol.Conn.
 func (c *conn) LoginClient(mechanism string, response []byte, clientID, vhost string) error {
 	c.login.allowed.ClientID = clientID
 	user, err := c.authenticate(mechanism, response, vhost)

@@ -14,8 +14,6 @@ import (
 	"amqpd/internal/protocol"
 )
 
-var _ protocol.BulkSessions = (*namedClient)(nil)
-
 // subscriptionChanges implements protocol.SubscriptionChanges.
 type subscriptionChanges struct {
 	n        *namedClient

@@ -19,7 +19,7 @@ import (
 // subscribeAttempts limits how often SubscribeTopic starts over, because others create or delete the subscription.
 const subscribeAttempts = 16
 
-// SubscribeTopic implements protocol.TopicChannel.
+// SubscribeTopic implements protocol.LinkChannel.
 func (ch *channel) SubscribeTopic(s *protocol.TopicSubscription, m *amqp.BasicConsume) (err error) {
 	const id = amqp.MethodBasicConsume
 	c := ch.c

@@ -19,6 +19,10 @@ var ErrSilent = amqp.ConnectionForced("the client has sent nothing within its ke
 // ErrExpired is what Codec.Close gets when the token that a client logged in with has expired.
 var ErrExpired = amqp.AccessRefused(0, "the token has expired").Because(amqp.CauseExpired)
 
+// ErrInDoubt is the error of a commit that may have taken effect, wholly or in part. It has settled nothing unless all
+// its messages are safe.
+var ErrInDoubt = amqp.PreconditionFailed(amqp.MethodTxCommit, "partial tx completion: the outcome of the commit is unknown").Because(amqp.CauseNacked)
+
 // Conn is the broker's side of one connection. Unless a method says otherwise, its error is
 // [ErrHangUp] or an *amqp.Error for the client.
 type Conn interface {
@@ -35,6 +39,16 @@ type Conn interface {
 	// error is an *amqp.Error if the credentials are refused. Any other error means that the
 	// mechanism is not offered or that the response is malformed.
 	Login(mechanism string, response []byte) error
+
+	// LoginClient is Login for a client that names its virtual host, and perhaps a client ID, with its credentials.
+	LoginClient(mechanism string, response []byte, clientID, vhost string) error
+
+	// LongLogins reports whether a password may be a token of many kilobytes.
+	LongLogins() bool
+
+	// UpdateSecret replaces the token that the client logged in with, and with it the client's rights. After
+	// any other login it only checks the rights again. Call it after Open. The error is an *amqp.Error.
+	UpdateSecret(secret string) error
 
 	// Heartbeat starts heartbeats in both directions. The broker drops a client that is silent for
 	// three intervals. Call it at most once, before Open; 0 leaves heartbeats off.
@@ -133,6 +147,10 @@ type Channel interface {
 
 	// Free releases the number of a closed channel for reuse.
 	Free()
+
+	// CommitWith calls work, and commits what that publishes and settles on this channel and the others, as tx.commit
+	// does. others may repeat channels. After any error but ErrInDoubt, none of it has taken effect.
+	CommitWith(others []Channel, work func() error) error
 }
 
 // Settlement is a client's decision about a delivery.
@@ -186,28 +204,4 @@ type Client struct {
 	Sessions    func() []SessionView
 	// Encoded asks for the messages of streams as they are stored; see Delivery.Encoded.
 	Encoded bool
-}
-
-// ClientLogin is what a Conn implements in addition if its login backends learn more than the credentials.
-type ClientLogin interface {
-	// LoginClient is Conn.Login for a client that names its virtual host, and perhaps a client ID, with its credentials.
-	LoginClient(mechanism string, response []byte, clientID, vhost string) error
-}
-
-// LoginClient logs in through ClientLogin if c has it, and otherwise through Conn.Login.
-func LoginClient(c Conn, mechanism string, response []byte, clientID, vhost string) error {
-	if l, is := c.(ClientLogin); is {
-		return l.LoginClient(mechanism, response, clientID, vhost)
-	}
-	return c.Login(mechanism, response)
-}
-
-// Tokens is what a Conn implements in addition if a password may be a token.
-type Tokens interface {
-	// LongLogins reports whether a password may be a token of many kilobytes.
-	LongLogins() bool
-
-	// UpdateSecret replaces the token that the client logged in with, and with it the client's rights. After
-	// any other login it only checks the rights again. Call it after Open. The error is an *amqp.Error.
-	UpdateSecret(secret string) error
 }

@@ -19,8 +19,6 @@ const AMQP10 = "amqp10"
 // LinkConn is an optional extra of a Conn, for a protocol whose publishers and consumers come and go without their
 // channel. Its channels are [LinkChannel]s.
 type LinkConn interface {
-	Tokens
-
 	// Switch replaces the connection's codec before the login, for protocols that share a port.
 	Switch(protocol string, to Codec)
 
@@ -61,16 +59,21 @@ type LinkConn interface {
 
 	// BindingsTo returns the bindings to a queue or an exchange, without a check of permissions.
 	BindingsTo(destination string, isExchange bool) []Binding
-}
 
-// LinkLimits is what a LinkConn implements in addition.
-type LinkLimits interface {
+	// AwaitRoom makes the current task of a Scheduler wait until room is closed, and shows the client as blocked. It returns
+	// false if the connection ends first, or if the reader has to Join the task.
+	AwaitRoom(reason string, room <-chan struct{}) bool
+
 	// AwaitOpen gives a client that has logged in more time to open its connection than the handshake has.
 	AwaitOpen()
 
 	// Reserve counts bytes that links keep against the node's quota for consumers, until Unreserve.
 	Reserve(bytes int) error
 	Unreserve(bytes int)
+
+	// WatchAvailable returns a function that reports whether a queue has a leader with enough replicas. The Encoder
+	// may call that function, to explain the nacks of other nodes.
+	WatchAvailable(queue string) func() bool
 }
 
 // QueueFull names a queue on this node that has refused the publish with a number. For AMQP 1.0, a pointer to it goes to
@@ -82,13 +85,6 @@ type QueueFull struct {
 
 // Append implements Method, as for a FlowReport.
 func (*QueueFull) Append(b []byte, _ uint16) []byte { return b }
-
-// Availability is what a LinkConn implements in addition, to explain the nacks of other nodes.
-type Availability interface {
-	// WatchAvailable returns a function that reports whether a queue has a leader with enough replicas. The Encoder
-	// may call that.
-	WatchAvailable(queue string) func() bool
-}
 
 // LinksOf returns the LinkConn of c, or of the Conn that c wraps and returns from a method Unwrap.
 func LinksOf(c Conn) LinkConn {
@@ -117,6 +113,10 @@ type LinkChannel interface {
 
 	// ConsumeReplies starts a consumer of direct replies, which has no credit. They are published to the returned queue.
 	ConsumeReplies(consumer string) (queue string, stop func())
+
+	// SubscribeTopic starts the consumer m on a subscription. It creates one that is missing, and replaces an unused one
+	// that does not match, in one atomic change after all checks. m.Exclusive refuses one that is in use.
+	SubscribeTopic(s *TopicSubscription, m *amqp.BasicConsume) error
 }
 
 // TagRange is the delivery tags from First to Last.

@@ -28,10 +28,3 @@ func (s *TopicSubscription) Matches(arguments amqp.Table) bool {
 	}
 	return true
 }
-
-// TopicChannel is what a LinkChannel implements in addition.
-type TopicChannel interface {
-	// SubscribeTopic starts the consumer m on a subscription. It creates one that is missing, and replaces an unused one
-	// that does not match, in one atomic change after all checks. m.Exclusive refuses one that is in use.
-	SubscribeTopic(s *TopicSubscription, m *amqp.BasicConsume) error
-}

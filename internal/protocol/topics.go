@@ -56,10 +56,7 @@ type Sessions interface {
 
 	// Unlisten ends a subscription of Listen, if there is one.
 	Unlisten(exchange, key string)
-}
 
-// BulkSessions is an optional extra of Sessions, for work on many subscriptions at once.
-type BulkSessions interface {
 	// Changes returns an empty set of changes.
 	Changes() SubscriptionChanges
 
@@ -149,28 +146,19 @@ type Table interface {
 
 	// Commit waits until this connection's changes are on disk here and on all nodes that are alive.
 	Commit() error
-}
 
-// StateChecker is an optional extra of a Table that other nodes write to as well.
-type StateChecker interface {
-	// StateIsCurrent reports whether it is certain that no node has a newer session state than the one that this
-	// connection has last read or stored. It asks all nodes, in one round trip.
-	StateIsCurrent() bool
-}
-
-// RetainedBatch is a Table whose lookups can share one wait for the other nodes.
-type RetainedBatch interface {
-	// BeginLookups says that until EndLookups the client gets no new subscription, and that the caller watches for
-	// the topics that are published meanwhile.
-	BeginLookups()
-	EndLookups()
-}
-
-// RetainedSeeker is an optional extra of a Table, with which a search passes over ranges of topics.
-type RetainedSeeker interface {
 	// SeekRetained is like NextRetained. It may call skip with a topic that was not accepted, and then passes
 	// over the topics that are less than the result.
 	SeekRetained(prefix, after string, match func(topic string) bool, skip func(topic string) string) (r Retained, found bool)
+
+	// BeginLookups says that until EndLookups the client gets no new subscription, and that the caller watches for
+	// the topics that are published meanwhile. The lookups can then share one wait for the other nodes.
+	BeginLookups()
+	EndLookups()
+
+	// StateIsCurrent reports whether it is certain that no node has a newer session state than the one that this
+	// connection has last read or stored. It asks all nodes, in one round trip.
+	StateIsCurrent() bool
 }
 
 // Retained is a message that the Table holds.

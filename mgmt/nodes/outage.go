@@ -14,7 +14,7 @@ import (
 
 // outageOf returns what a node knows about the loss of its majority, or nil.
 func outageOf(b *broker.Broker) *cluster.Outage {
-	if c, tells := b.Cluster().(interface{ Outage() *cluster.Outage }); tells {
+	if c := b.Cluster(); c != nil {
 		return c.Outage()
 	}
 	return nil

@@ -137,10 +137,16 @@ func (m *Member) Stop() {
 // network implements peer.Cluster.
 type network struct{ *Member }
 
-func (network) Spread(context.Context)                 {}
-func (network) LeaseUntil() time.Time                  { return time.Time{} }
-func (n network) Leased() bool                         { return !n.cutOff.Load() && !n.Slow.Load() }
-func (n network) Lease() (held, current bool)          { return !n.cutOff.Load(), n.Leased() }
+func (network) Spread(context.Context)          {}
+func (network) LeaseUntil() time.Time           { return time.Time{} }
+func (network) LeaseResumed() time.Time         { return time.Time{} }
+func (network) PlannedSize(context.Context) int { return 0 }
+func (network) RoundTrip(string) time.Duration  { return 0 }
+func (network) DropStalled(string)              {}
+func (network) AppliedEverywhere() uint64       { return 0 }
+func (n network) Lease() (held, current bool) {
+	return !n.cutOff.Load(), !n.cutOff.Load() && !n.Slow.Load()
+}
 func (n network) CatchUp(ctx context.Context) error    { return n.Barrier(ctx) }
 func (n network) Handle(service string, serve handler) { n.services.Store(service, serve) }
 

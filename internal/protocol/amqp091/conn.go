@@ -12,7 +12,7 @@ import (
 // Protocol returns AMQP 0-9-1 for Broker.ServeProtocol.
 func Protocol() protocol.Protocol {
 	return protocol.Protocol{Name: "amqp", NewCodec: func(broker protocol.Conn) protocol.Codec {
-		if tokens, is := broker.(protocol.Tokens); is && tokens.LongLogins() {
+		if broker.LongLogins() {
 			return &conn{broker: broker, frameMax: tokenFrameMax}
 		}
 		return &conn{broker: broker, frameMax: handshakeFrameMax}
@@ -201,10 +201,8 @@ func (c *conn) updateSecret(args []byte) error {
 	if err := parse(&m, args); err != nil {
 		return c.fail(0, err)
 	}
-	if tokens, is := c.broker.(protocol.Tokens); is {
-		if err := tokens.UpdateSecret(m.NewSecret); err != nil {
-			return c.fail(0, err)
-		}
+	if err := c.broker.UpdateSecret(m.NewSecret); err != nil {
+		return c.fail(0, err)
 	}
 	c.broker.Log().Info("connection secret updated", slog.String("reason", m.Reason))
 	c.broker.Send(0, &amqp.ConnectionUpdateSecretOk{})

@@ -35,6 +35,10 @@ func newFakeBroker(t *testing.T) *fakeBroker {
 
 func (*fakeBroker) LimitsSize() bool { return false }
 
+func (*fakeBroker) LongLogins() bool { return false }
+
+func (*fakeBroker) UpdateSecret(string) error { return nil }
+
 func (b *fakeBroker) record(allowed bool, format string, args ...any) {
 	b.calls = append(b.calls, fmt.Sprintf(format, args...))
 	if !allowed {
@@ -119,6 +123,8 @@ type fakeChannel struct {
 func (ch *fakeChannel) record(format string, args ...any) {
 	ch.b.record(!ch.closed && !ch.b.closed, "%d: %s", ch.number, fmt.Sprintf(format, args...))
 }
+
+func (*fakeChannel) CommitWith(_ []protocol.Channel, work func() error) error { return work() }
 
 func (ch *fakeChannel) Publish(p *amqp.Publish, header, body []byte) error {
 	ch.record("publish %s %x %s", p.RoutingKey, header, body)

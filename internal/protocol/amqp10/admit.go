@@ -192,7 +192,7 @@ func (s *session) awaitUnparked() bool {
 		return true
 	}
 	s.awaitsRoom = true
-	unparked := c.links.(protocol.RoomWaiter).AwaitRoom("no room for its messages", c.unparked)
+	unparked := c.links.AwaitRoom("no room for its messages", c.unparked)
 	for _, work := range s.afterRoom {
 		s.later(work)
 	}

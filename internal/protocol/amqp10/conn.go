@@ -25,7 +25,7 @@ func Protocol(o Options) protocol.Protocol {
 	o.Vhost = cmp.Or(o.Vhost, "/")
 	return protocol.Protocol{Name: protocol.AMQP10, NewCodec: func(broker protocol.Conn) protocol.Codec {
 		links := protocol.LinksOf(broker)
-		c := &conn{options: &o, broker: broker, links: links, limits: links.(protocol.LinkLimits), frameMax: loginFrameMax}
+		c := &conn{options: &o, broker: broker, links: links, frameMax: loginFrameMax}
 		c.scheduler = protocol.SchedulerOf(broker, c)
 		return c
 	}}
@@ -78,7 +78,6 @@ type conn struct {
 	options  *Options
 	broker   protocol.Conn
 	links    protocol.LinkConn
-	limits   protocol.LinkLimits
 	state    state
 	settings protocol.Settings
 

@@ -52,7 +52,7 @@ func (c *conn) header(got string) {
 		return
 	}
 	c.state, c.settings = awaitInit, c.broker.Settings()
-	if c.links.LongLogins() {
+	if c.broker.LongLogins() {
 		c.frameMax = tokenFrameMax
 	}
 	mechanisms := c.broker.Server().Mechanisms
@@ -101,7 +101,7 @@ func (c *conn) login(mechanism string, response []byte) {
 	}
 	c.send(0, frame.KindOutcome, ok)
 	c.state = awaitHeader
-	c.limits.AwaitOpen()
+	c.links.AwaitOpen()
 }
 
 func (c *conn) open(f *frame.Frame) error {

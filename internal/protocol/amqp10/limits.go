@@ -47,7 +47,7 @@ func (c *conn) maxima() (sessions uint16, links uint32) {
 
 // reserve counts bytes that the link keeps until it is released.
 func (l *link) reserve(bytes int) error {
-	err := l.s.c.limits.Reserve(bytes)
+	err := l.s.c.links.Reserve(bytes)
 	if err == nil {
 		l.reserved += bytes
 	}

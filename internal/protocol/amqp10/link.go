@@ -257,7 +257,7 @@ func (l *link) close() (err error) {
 
 // release frees what the link holds outside its channel. It may be called twice.
 func (l *link) release() {
-	l.s.c.limits.Unreserve(l.reserved)
+	l.s.c.links.Unreserve(l.reserved)
 	l.reserved = 0
 	if stop := l.stop; stop != nil {
 		l.stop = nil

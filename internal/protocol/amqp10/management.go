@@ -149,7 +149,7 @@ func (r *request) run(m amqp.Method) (counts, error) {
 // putToken replaces the client's token. The broker checks consumers again, and this checks publishers.
 func (r *request) putToken() (response, error) {
 	c := r.c
-	if err := c.links.UpdateSecret(string(r.body.Data)); err != nil {
+	if err := c.broker.UpdateSecret(string(r.body.Data)); err != nil {
 		c.close(restate(frame.Unauthorized, err))
 		return response{}, errEnded
 	}

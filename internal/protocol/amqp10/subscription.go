@@ -47,7 +47,7 @@ func (l *outLink) subscriptionFor(a address, t *frame.Terminus, consume *amqp.Ba
 
 func (l *outLink) subscribe(sub *protocol.TopicSubscription, consume *amqp.BasicConsume) error {
 	s := l.s
-	err := s.check(s.ch.(protocol.TopicChannel).SubscribeTopic(sub, consume))
+	err := s.check(s.ch.SubscribeTopic(sub, consume))
 	s.c.mu.Lock()
 	l.queue, l.consuming = sub.Queue.Queue, err == nil
 	s.c.mu.Unlock()

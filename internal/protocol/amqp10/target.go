@@ -6,7 +6,6 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/message/amqp10"
-	"amqpd/internal/protocol"
 	"amqpd/internal/protocol/amqp10/frame"
 )
 
@@ -72,9 +71,7 @@ func (l *inLink) open(t *frame.Terminus) (err error) {
 	if err := l.s.declare(&a, t.Durable > 0); err != nil || !a.isQueue() || strings.HasPrefix(a.key, replyPrefix) {
 		return err
 	}
-	if broker, is := c.links.(protocol.Availability); is {
-		l.queue, l.available = a.key, broker.WatchAvailable(a.key)
-	}
+	l.queue, l.available = a.key, c.links.WatchAvailable(a.key)
 	l.stop, err = c.links.WatchQueue(a.key, func() { l.failLater(frame.Errorf(frame.Deleted, "queue '%s' was deleted", a.key)) })
 	return err
 }

@@ -264,7 +264,7 @@ func (tx *transaction) commit() error {
 			others = append(others, d.s.ch)
 		}
 	}
-	err := s.ch.(protocol.Committer).CommitWith(others, tx.prepare)
+	err := s.ch.CommitWith(others, tx.prepare)
 	if err != nil {
 		err = cmp.Or(tx.rollBack(), err)
 		if isFatal(err) || errors.Is(err, protocol.ErrInDoubt) {

@@ -146,7 +146,7 @@ func (c *conn) login(g *greeting) (vhost string, err error) {
 		vhost = s.VhostOf(node.Port, certificate)
 	}
 	vhost = cmp.Or(vhost, s.Vhost)
-	if protocol.LoginClient(c.broker, mechanism, response, c.id, vhost) != nil {
+	if c.broker.LoginClient(mechanism, response, c.id, vhost) != nil {
 		return "", refuse(badCredentials, "the login was refused")
 	}
 	return vhost, nil

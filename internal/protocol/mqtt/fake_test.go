@@ -55,6 +55,8 @@ func newFakeBroker(t testing.TB, s *Server) *fakeBroker {
 
 func (*fakeBroker) LimitsSize() bool { return false }
 
+func (*fakeBroker) LoginClient(string, []byte, string, string) error { return nil }
+
 func (*fakeBroker) ShutOut() bool { return false }
 
 // read passes input to the codec, and returns how much of it is used.
@@ -96,7 +98,6 @@ func (*fakeBroker) Settings() protocol.Settings {
 }
 func (*fakeBroker) Server() protocol.Server              { return protocol.Server{} }
 func (*fakeBroker) Log() *slog.Logger                    { return slog.New(slog.DiscardHandler) }
-func (*fakeBroker) Login(string, []byte) error           { return nil }
 func (*fakeBroker) KeepAlive(_, _ time.Duration)         {}
 func (b *fakeBroker) Open(string, protocol.Client) error { return b.openErr }
 func (*fakeBroker) Admit() error                         { return nil }
@@ -193,6 +194,8 @@ func (ch *fakeChannel) Do(m amqp.Method) error {
 	return nil
 }
 
+func (*fakeChannel) CommitWith(_ []protocol.Channel, work func() error) error { return work() }
+
 func (*fakeChannel) Close() {}
 
 func (ch *fakeChannel) Free() {
@@ -221,10 +224,21 @@ func (s fakeSessions) Listen(_, _, _ string) error {
 	return nil
 }
 
+func (s fakeSessions) Changes() protocol.SubscriptionChanges  { return fakeChanges{s} }
+func (fakeSessions) Memberships() map[string]protocol.Binding { return nil }
+
+type fakeChanges struct{ fakeSessions }
+
+func (fakeChanges) Bind(string, protocol.Binding) error   { return nil }
+func (fakeChanges) Unbind(string, protocol.Binding) error { return nil }
+func (fakeChanges) Commit() error                         { return nil }
+
 type fakeTable struct{ *fakeBroker }
 
 func (fakeTable) DelayWill(*protocol.Retained, time.Duration) error { return nil }
 func (fakeTable) EndWill(bool) error                                { return nil }
+func (fakeTable) BeginLookups()                                     {}
+func (fakeTable) EndLookups()                                       {}
 func (t fakeTable) StateIsCurrent() bool                            { return !t.outdated }
 func (t fakeTable) State() []byte                                   { return t.state }
 
@@ -257,4 +271,8 @@ func (t fakeTable) NextRetained(prefix, after string, match func(string) bool) (
 		}
 	}
 	return protocol.Retained{}, false
+}
+
+func (t fakeTable) SeekRetained(prefix, after string, match func(string) bool, _ func(string) string) (protocol.Retained, bool) {
+	return t.NextRetained(prefix, after, match)
 }

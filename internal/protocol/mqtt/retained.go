@@ -47,10 +47,9 @@ func (c *conn) sendRetained() {
 	}
 	c.watchRetained(map[string]bool{})
 	defer c.watchRetained(nil)
-	if batch, is := c.broker.Table().(protocol.RetainedBatch); is {
-		batch.BeginLookups()
-		defer batch.EndLookups()
-	}
+	table := c.broker.Table()
+	table.BeginLookups()
+	defer table.EndLookups()
 	for sent := 0; !c.walks.empty() && !c.closed; {
 		if sent >= walkStep {
 			c.draining = true
@@ -112,10 +111,7 @@ func (c *conn) seekRetained(filter, after string) (r protocol.Retained, found bo
 		return r, found && r.Topic == filter
 	}
 	match := func(topic string) bool { return matches(filter, topic) }
-	if seeker, is := table.(protocol.RetainedSeeker); is {
-		return seeker.SeekRetained(prefix, after, match, func(topic string) string { return nextCandidate(filter, topic) })
-	}
-	return table.NextRetained(prefix, after, match)
+	return table.SeekRetained(prefix, after, match, func(topic string) string { return nextCandidate(filter, topic) })
 }
 
 // retainedPacket is a retained message for a subscription.

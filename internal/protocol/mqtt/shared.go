@@ -111,11 +111,7 @@ func (c *conn) ownBindings(queue string) []protocol.Binding {
 // recoverShared returns the shared subscriptions of a session without a stored state. whole is false if one is
 // missing, because its name was too long for its queue's.
 func (c *conn) recoverShared() (list []*subscription, whole bool) {
-	bulk, is := c.broker.Sessions().(protocol.BulkSessions)
-	if !is {
-		return nil, true
-	}
-	memberships := bulk.Memberships()
+	memberships := c.broker.Sessions().Memberships()
 	for queue, b := range memberships {
 		name := strings.TrimSuffix(strings.TrimPrefix(queue, queuePrefix), protocol.SharedQueueSuffix)
 		if s, _ := c.server.parseFilter([]byte(name)); s != nil && s.queue == queue && c.server.bindingKey(s.filter) == b.Key {

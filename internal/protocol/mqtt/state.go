@@ -53,8 +53,7 @@ func (c *conn) forgetIfOutdated() {
 	if len(s.received) == 0 {
 		return
 	}
-	table, shared := c.broker.Table().(protocol.StateChecker)
-	if shared && !table.StateIsCurrent() {
+	if !c.broker.Table().StateIsCurrent() {
 		maps.DeleteFunc(s.received, func(_ uint16, r receipt) bool { return r.committed })
 	}
 }

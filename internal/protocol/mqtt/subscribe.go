@@ -122,7 +122,7 @@ func (c *conn) subscribe(r *reader) error {
 
 // stage handles the filters of the next change.
 func (p *subscribing) stage(list *requests) error {
-	p.changes, p.staged = p.c.changes(), p.staged[:0]
+	p.changes, p.staged = p.c.broker.Sessions().Changes(), p.staged[:0]
 	for list.more() && len(p.staged) < filtersPerChange {
 		granted, err := p.add(list.next())
 		if err != nil {
@@ -296,7 +296,7 @@ func (c *conn) hasQueue(s *subscription) bool { return s.qos() > 0 || c.session.
 
 // unbind ends the effect of subscriptions that are no longer listed.
 func (c *conn) unbind(ended []*subscription) error {
-	changes := c.changes()
+	changes := c.broker.Sessions().Changes()
 	for _, s := range ended {
 		if !c.hasQueue(s) {
 			c.unlisten(s)

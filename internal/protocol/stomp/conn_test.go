@@ -29,12 +29,13 @@ type fakeChannel struct {
 	number uint16
 }
 
+func (*fake) LoginClient(string, []byte, string, string) error { return nil }
+
 func (*fake) LimitsSize() bool { return false }
 
 func (*fake) Log() *slog.Logger                  { return slog.New(slog.DiscardHandler) }
 func (*fake) Settings() protocol.Settings        { return protocol.Settings{MaxMessageSize: 1 << 20} }
 func (*fake) Server() protocol.Server            { return protocol.Server{} }
-func (*fake) Login(string, []byte) error         { return nil }
 func (*fake) Open(string, protocol.Client) error { return nil }
 func (*fake) KeepAlive(_, _ time.Duration)       {}
 func (*fake) HasQueue([]byte) bool               { return true }

@@ -115,7 +115,7 @@ func (c *codec) login(f *frame, vhost string) error {
 			user, password = u, p
 		}
 	case named == nil && c.options.CertificateLogin && slices.Contains(c.broker.Server().Mechanisms, "EXTERNAL"):
-		if protocol.LoginClient(c.broker, "EXTERNAL", nil, "", vhost) != nil {
+		if c.broker.LoginClient("EXTERNAL", nil, "", vhost) != nil {
 			return fail("Bad CONNECT", "Access refused for the user of the certificate")
 		}
 		return nil
@@ -127,7 +127,7 @@ func (c *codec) login(f *frame, vhost string) error {
 	if user == "" {
 		return fail("Bad CONNECT", "Missing login or passcode header(s)")
 	}
-	if protocol.LoginClient(c.broker, "PLAIN", []byte("\x00"+user+"\x00"+password), "", vhost) != nil {
+	if c.broker.LoginClient("PLAIN", []byte("\x00"+user+"\x00"+password), "", vhost) != nil {
 		return fail("Bad CONNECT", "Access refused for user '%s'", user)
 	}
 	return nil

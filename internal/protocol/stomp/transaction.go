@@ -132,7 +132,7 @@ func (c *codec) commit(tx *transaction) error {
 			channels = append(channels, s.sub.channel)
 		}
 	}
-	return c.unlessClosed(c.main.(protocol.Committer).CommitWith(channels, func() error { return c.prepare(tx) }))
+	return c.unlessClosed(c.main.CommitWith(channels, func() error { return c.prepare(tx) }))
 }
 
 // prepare passes a transaction's work to the channels.

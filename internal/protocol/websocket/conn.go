@@ -177,10 +177,6 @@ func (i innerConn) BasicAuth() (user, password string, ok bool) {
 	return i.c.user, i.c.password, i.c.hasLogin
 }
 
-func (i innerConn) LoginClient(mechanism string, response []byte, clientID, vhost string) error {
-	return protocol.LoginClient(i.Conn, mechanism, response, clientID, vhost)
-}
-
 func (i innerConn) Open(vhost string, client protocol.Client) (err error) {
 	s := i.c.server
 	if open := s.open.Add(1); s.MaxConnections > 0 && open > int64(s.MaxConnections) {

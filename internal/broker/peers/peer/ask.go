@@ -95,13 +95,12 @@ func (n *Node) withTimeout(ctx context.Context, node string, timeout time.Durati
 	return context.WithTimeout(ctx, timeout+askRoundTrips*n.roundTrip(node))
 }
 
-// roundTrip is Member(node).RoundTrip, without listing all members if the cluster allows that.
+// roundTrip is Member(node).RoundTrip, without listing all members.
 func (n *Node) roundTrip(node string) time.Duration {
-	c, direct := n.cluster.(interface{ RoundTrip(id string) time.Duration })
-	if direct {
-		return c.RoundTrip(node)
+	if n.cluster == nil {
+		return 0
 	}
-	return n.Member(node).RoundTrip
+	return n.cluster.RoundTrip(node)
 }
 
 // AskOthers asks all other nodes that are up, one after another. It stops at the first that does not answer.

@@ -44,28 +44,16 @@ func (n *Node) IsolatedSince(t time.Time) bool {
 	if n.Isolated() {
 		return true
 	}
-	c, has := n.cluster.(interface{ LeaseResumed() time.Time })
-	return has && c.LeaseResumed().After(t)
-}
-
-// pacedCluster is a Cluster in which the others do not wait for a slow node, like *cluster.Node.
-type pacedCluster interface {
-	Lease() (held, current bool)
-	CatchUp(ctx context.Context) error
+	return n.cluster != nil && n.cluster.LeaseResumed().After(t)
 }
 
 // Lease reports whether the node has a lease, and whether it also has every definition that any client
 // may have seen. A slow node has only the lease.
 func (n *Node) Lease() (held, current bool) {
-	switch c := n.cluster.(type) {
-	case nil:
+	if n.cluster == nil {
 		return true, true
-	case pacedCluster:
-		return c.Lease()
-	default:
-		held = c.Leased()
-		return held, held
 	}
+	return n.cluster.Lease()
 }
 
 // HoldsLease reports whether no other node can have taken over this node's work. That is also true of a slow node.
@@ -115,10 +103,7 @@ func (n *Node) CatchUpContext(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	if c, paced := n.cluster.(pacedCluster); paced {
-		return c.CatchUp(ctx)
-	}
-	return n.cluster.Barrier(ctx)
+	return n.cluster.CatchUp(ctx)
 }
 
 // AwaitPeers waits until all nodes have applied the definitions that this node has. A client that gets

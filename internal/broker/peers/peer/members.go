@@ -81,13 +81,12 @@ const (
 // is placed once, on the nodes that the cluster has at that moment, so the first node of a new cluster
 // would otherwise lead every queue of a definitions file.
 func (n *Node) AwaitPlannedNodes() {
-	c, estimates := n.cluster.(interface{ PlannedSize(context.Context) int })
-	if !estimates {
+	if n.cluster == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(n.ending, plannedNodesTimeout)
 	defer cancel()
-	for planned := c.PlannedSize(ctx); ; {
+	for planned := n.cluster.PlannedSize(ctx); ; {
 		nodes := len(slices.Collect(n.View().Nodes()))
 		if nodes >= planned {
 			return

@@ -22,8 +22,14 @@ type Cluster interface {
 	Handle(service string, serve func(cluster.Peer, net.Conn))
 	Dial(ctx context.Context, id, service string) (net.Conn, error)
 	Members() []cluster.Member
-	Leased() bool
+	PlannedSize(ctx context.Context) int
+	RoundTrip(id string) time.Duration
+	DropStalled(id string)
+	Lease() (held, current bool)
 	LeaseUntil() time.Time
+	LeaseResumed() time.Time
+	CatchUp(ctx context.Context) error
+	AppliedEverywhere() uint64
 }
 
 // Options describes a node.

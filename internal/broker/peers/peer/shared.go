@@ -45,10 +45,9 @@ func (n *Node) DropShared(node string) {
 	n.shared.Drop(func(k sharedKey) bool { return k.node == node })
 }
 
-// DropStalled is [cluster.Node.DropStalled], if the cluster has that method.
+// DropStalled is [cluster.Node.DropStalled]. It does nothing on a single node.
 func (n *Node) DropStalled(node string) {
-	c, has := n.cluster.(interface{ DropStalled(id string) })
-	if has {
-		c.DropStalled(node)
+	if n.cluster != nil {
+		n.cluster.DropStalled(node)
 	}
 }

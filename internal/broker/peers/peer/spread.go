@@ -47,8 +47,7 @@ func BindingName(b *meta.Binding) string { return b.Source + "\n" + b.Destinatio
 
 // Spreading reports whether a reply that only says that the named queue, exchange or binding exists needs AwaitPeers.
 func (n *Node) Spreading(d *DeclaredAt, name string) bool {
-	c, knows := n.cluster.(interface{ AppliedEverywhere() uint64 })
-	return n.cluster != nil && (!knows || max(d.all.Load(), d.of(name).Load()) > c.AppliedEverywhere())
+	return n.cluster != nil && max(d.all.Load(), d.of(name).Load()) > n.cluster.AppliedEverywhere()
 }
 
 // NoteSnapshot records that a snapshot has replaced the definitions.

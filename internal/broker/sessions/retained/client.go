@@ -146,13 +146,13 @@ func (k *connTable) NextRetained(prefix, after string, match func(topic string) 
 	return k.SeekRetained(prefix, after, match, nil)
 }
 
-// BeginLookups implements protocol.RetainedBatch.
+// BeginLookups implements protocol.Table.
 func (k *connTable) BeginLookups() { k.batching = true }
 
-// EndLookups implements protocol.RetainedBatch.
+// EndLookups implements protocol.Table.
 func (k *connTable) EndLookups() { k.batching, k.pulled = false, false }
 
-// SeekRetained implements protocol.RetainedSeeker.
+// SeekRetained implements protocol.Table.
 func (k *connTable) SeekRetained(prefix, after string, match func(topic string) bool, skip func(topic string) string) (r protocol.Retained, found bool) {
 	x, err := k.current()
 	if err != nil {
@@ -167,7 +167,7 @@ func (k *connTable) SeekRetained(prefix, after string, match func(topic string) 
 	return x.seekRetained(k.retained, prefix, after, match, skip, k.retry)
 }
 
-// seekRetained is protocol.RetainedSeeker.SeekRetained. It reads through attempt, and ends if that returns false.
+// seekRetained is protocol.Table.SeekRetained. It reads through attempt, and ends if that returns false.
 // Otherwise it passes over a message that cannot be read, which is logged.
 func (x *Table) seekRetained(scope, prefix, after string, match func(topic string) bool, skip func(topic string) string,
 	attempt func(read func() error) bool,
@@ -237,7 +237,7 @@ func (k *connTable) SetState(state []byte, expires time.Time) error {
 	return nil
 }
 
-// StateIsCurrent implements protocol.StateChecker.
+// StateIsCurrent implements protocol.Table.
 func (k *connTable) StateIsCurrent() bool {
 	x := k.x
 	if x.node.Single() {

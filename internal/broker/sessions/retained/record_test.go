@@ -57,7 +57,7 @@ func TestRecord_PlannedStopLeavesNoOnlyReplica(t *testing.T) {
 func TestRecord_LossPutsEarlierStatesInDoubt(t *testing.T) {
 	withTables(t, func(t *testing.T, nodes []*fakeTable) {
 		h, lost := nodes[0], nodes[2]
-		current := h.Table.(protocol.StateChecker).StateIsCurrent
+		current := h.Table.StateIsCurrent
 		h.commit(t, h.SetState([]byte("1"), time.Time{}))
 		time.Sleep(5 * tableTick)
 		lost.CutOff()

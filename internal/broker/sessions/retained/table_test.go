@@ -82,7 +82,7 @@ func TestState_IsCurrentOnlyIfAllNodesSaySo(t *testing.T) {
 		h := nodes[0]
 		check := func(when string, want bool) {
 			t.Helper()
-			if h.Table.(protocol.StateChecker).StateIsCurrent() != want {
+			if h.Table.StateIsCurrent() != want {
 				t.Errorf("%s: want %v", when, want)
 			}
 		}
