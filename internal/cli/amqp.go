@@ -100,9 +100,6 @@ func (c *call) openThroughTunnel() (*session, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, connectTimeout)
 	defer cancel()
 	socket, err := c.node.Tunnel(ctx)
-	if errors.Is(err, nodeclient.ErrNoTunnel) {
-		return nil, fmt.Errorf("the node %s is older than 0.8.0, so this command needs a user and password; %s", c.node.Node, amqpURLHint)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot connect to the node %s: %w", c.node.Node, err)
 	}
@@ -136,7 +133,7 @@ func (c *call) openBesideAPI() (*session, error) {
 	var overview struct {
 		Node      string
 		Cluster   string         `json:"cluster_name"`
-		Own       []amqpListener `json:"amqp_listeners"` // since 0.8.0
+		Own       []amqpListener `json:"amqp_listeners"` // RabbitMQ lacks this field
 		Listeners []amqpListener // of all nodes, and only for a user with the tag monitoring
 	}
 	if err := c.get("/api/overview?columns=node,cluster_name,amqp_listeners,listeners", &overview); err != nil {

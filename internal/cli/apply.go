@@ -86,7 +86,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 		return usageError("%s: %s", args[0], erlangBinary.ReplaceAllString(c.explain(err).Error(), "$1"))
 	}
 	if err != nil {
-		return c.orOldRelease(err)
+		return err
 	}
 	c.where = place(c.node.ClusterName(c.ctx), scope)
 	shown := o.shown(request, p, file.Notes)
@@ -134,15 +134,6 @@ func (c *call) readTopology(name string) (*topology.File, error) {
 		return nil, usageError("%s: %v", name, err)
 	}
 	return file, nil
-}
-
-// orOldRelease explains the answer of a node that lacks the routes for apply and export.
-func (c *call) orOldRelease(err error) error {
-	isMissing := nodeclient.HasStatus(err, http.StatusNotFound) || nodeclient.HasStatus(err, http.StatusMethodNotAllowed)
-	if isMissing && !c.isRabbitMQ() && c.checkVhost() == nil {
-		return fmt.Errorf("%s needs amqpd 0.9.0 or later; ask an upgraded node", c.cmd.CommandPath())
-	}
-	return err
 }
 
 // shown returns a plan in the form that confirm shows. Its JSON form has no fields of objects, because those include passwords.

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"strings"
 	"time"
 
@@ -252,23 +251,6 @@ func (c *call) poll(done func() (bool, error)) error {
 			return c.ctx.Err()
 		}
 	}
-}
-
-// before080 matches the versions of the releases that ignore the filters of queues, and promote a replica without comparing it.
-var before080 = regexp.MustCompile(`^0\.[0-7]\.`)
-
-// requireUpgrade fails if the node runs such a release, as it may during an upgrade.
-func (c *call) requireUpgrade(what string) error {
-	var overview struct {
-		Version string `json:"amqpd_version"`
-	}
-	if err := c.get("/api/overview?columns=amqpd_version", &overview); err != nil {
-		return err
-	}
-	if before080.MatchString(overview.Version) {
-		return fmt.Errorf("%s needs amqpd 0.8.0 or later, but %s runs %s; ask an upgraded node", what, c.node.Node, overview.Version)
-	}
-	return nil
 }
 
 // say prints one line that is no result on standard error. The arguments may be names that a client chose.

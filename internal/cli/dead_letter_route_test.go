@@ -45,7 +45,7 @@ func TestDeletions_AskOnlyAboutTheKeysOfEmptyQueues(t *testing.T) {
 	}
 }
 
-// A node of 0.8.0 lacks the routes of these previews.
+// RabbitMQ lacks the routes of these previews, and a user may lack the right to them.
 func TestDeletions_WorkWithoutAPreview(t *testing.T) {
 	n := startNode(t)
 	n.as("management")

@@ -153,9 +153,6 @@ func (l *eventLister) fetch(c *call, query url.Values, limit int) (events []even
 			Cursor  string
 		}
 		err := c.get("/api/timeline?"+query.Encode(), &page)
-		if nodeclient.HasStatus(err, http.StatusNotFound) {
-			return nil, false, fmt.Errorf("%s has no timeline; ask a node that runs amqpd 0.9.0 or later", c.node.Node)
-		}
 		if err != nil {
 			return nil, false, err
 		}

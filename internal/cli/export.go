@@ -22,7 +22,7 @@ For all definitions with their users, see "amqpd ctl export_definitions".`,
 func export(c *call, _ []string) error {
 	x, err := topology.API(c.do).Export(c.vhost)
 	if err != nil {
-		return c.orOldRelease(err)
+		return err
 	}
 	if x.Temporary > 0 {
 		c.say("Left out: %s, such as exclusive, auto-delete and transient queues.", terminal.Counted(int64(x.Temporary), "temporary object"))

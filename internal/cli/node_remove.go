@@ -296,9 +296,6 @@ func (r *nodeRemove) depart(c *call) (removed bool, err error) {
 	switch {
 	case nodeclient.HasStatus(err, http.StatusConflict) || isGone(err): // the next step sees the new state
 		return false, nil
-	case nodeclient.HasStatus(err, http.StatusBadRequest) && refusedWith(err, "unknown"):
-		r.say(fmt.Sprintf("No queue needs %s now, but nodes before 0.8.0 cannot pass on or obey the order to stop. Stop the node yourself; this command waits.", r.name))
-		return false, nil
 	case nodeclient.HasStatus(err, http.StatusUnauthorized):
 		return false, err
 	case err != nil: // such as a node that cannot give up its vote yet, and so keeps running

@@ -65,7 +65,7 @@ func policyListCommand() *cobra.Command {
 	}), connected(listPolicies))
 }
 
-// listedPolicy is an item of a list of policies. A node before 0.8.0 does not send the counts.
+// listedPolicy is an item of a list of policies. RabbitMQ does not send the counts.
 type listedPolicy struct {
 	policyDraft
 	Queues    *int64 `json:"governed_queues"`

@@ -39,8 +39,8 @@ func (c *call) previewPolicy(k kind, p *policyDraft, page int) (*changePreview, 
 func (c *call) preview(route string, change any) (*changePreview, error) {
 	p := new(changePreview)
 	err := c.do(http.MethodPost, route, change, &p.response)
-	if nodeclient.HasStatus(err, http.StatusMethodNotAllowed) {
-		p.Warnings = []string{c.node.Node + " runs a release before 0.8.0, and cannot say whether queues will lose replicas or messages."}
+	if nodeclient.HasStatus(err, http.StatusMethodNotAllowed) { // the answer of RabbitMQ
+		p.Warnings = []string{c.node.Node + " has no previews, and cannot say whether queues will lose replicas or messages."}
 		return p, nil
 	}
 	if err != nil {

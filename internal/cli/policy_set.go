@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -152,7 +153,7 @@ func (c *call) explainKeys(err error, draft *policyDraft) error {
 // addMirroring adds to a draft the mirroring keys that its queues would lose, and returns the new preview.
 func (c *call) addMirroring(k kind, draft *policyDraft, preview *changePreview) (*changePreview, error) {
 	if preview.response == nil {
-		return nil, c.requireUpgrade("--keep-mirroring")
+		return nil, errors.New("--keep-mirroring needs a preview, which this broker does not offer")
 	}
 	for _, fix := range preview.Fixes {
 		if fix.Kind == "keep_mirroring" {

@@ -217,7 +217,7 @@ func TestMessages_TunnelIsNotOnTheHTTPPort(t *testing.T) {
 	}
 }
 
-// The mock stands for a node of an earlier release, and for a node behind a port mapping.
+// The mock stands for a RabbitMQ, and for a node behind a port mapping.
 func TestMessages_DoNotGuessTheAMQPPort(t *testing.T) {
 	n := startNode(t)
 	n.queueWith("q", nil, "")

@@ -63,7 +63,7 @@ func (k *consent) purgeQueue(c *call, args []string) error {
 }
 
 // undoHints says whether a standby could bring back the messages of a queue. It says nothing if the cluster has no standby,
-// or if the node cannot tell, as one of an earlier release cannot.
+// or if the node cannot tell.
 func (c *call) undoHints(queue string) []string {
 	var undo standbyreport.Undo
 	err := c.do(http.MethodPost, path("preview", "undo"), object{"vhost": c.vhost, "queues": []string{queue}}, &undo)

@@ -142,9 +142,6 @@ func (l *queueList) fetch(c *call, text string) ([]*queue, error) {
 		query.Set("columns", queueListColumns)
 	}
 	if l.unreplicated {
-		if err := c.requireUpgrade("--unreplicated"); err != nil {
-			return nil, err
-		}
 		query.Set("replicas", "unprotected")
 	}
 	var responses []json.RawMessage

@@ -42,9 +42,6 @@ func (k *consent) mirrorQueue(c *call, args []string) error {
 	if q.Type != "classic" {
 		return fmt.Errorf("only classic queues are mirrored, and %q is of the type %s; add replicas to it with amqpd ctl add_member, or add_replica for a stream", q.Name, q.Type)
 	}
-	if err := c.requireUpgrade("amqpd queue mirror"); err != nil {
-		return err
-	}
 	var proposal struct {
 		Text   string
 		Policy policyDraft

@@ -46,7 +46,7 @@ func (p *transferPreview) object(source string, request transferRequest) object 
 	}
 }
 
-// lacksRoute reports whether a request has failed because the node runs a release that does not know the route.
+// lacksRoute reports whether a request has failed because the broker does not know the route.
 func lacksRoute(err error) bool {
 	return nodeclient.HasStatus(err, http.StatusMethodNotAllowed) || (nodeclient.HasStatus(err, http.StatusNotFound) && !refusedWith(err, "NOT_FOUND"))
 }

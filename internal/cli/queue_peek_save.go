@@ -20,7 +20,7 @@ func (m *peeked) save(to *bytes.Buffer) error {
 	}
 	p, err := amqpdial.ParseContentHeader(m.ContentHeader)
 	if err != nil || int64(len(body)) != m.Size {
-		return errors.New("the node did not send a whole message; --all --json needs amqpd 0.9.0 or later")
+		return errors.New("the node did not send a whole message")
 	}
 	return messagejson.Write(to, &messagejson.Message{
 		Exchange: m.Exchange, RoutingKey: m.RoutingKey, Redelivered: m.Redelivered, Properties: p, Body: body,

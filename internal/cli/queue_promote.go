@@ -26,9 +26,6 @@ func queuePromoteCommand() *cobra.Command {
 }
 
 func (k *consent) promoteQueue(c *call, args []string) error {
-	if err := c.requireUpgrade("amqpd queue promote"); err != nil {
-		return err
-	}
 	q, err := c.queue(args[0])
 	if err != nil {
 		return err

@@ -136,8 +136,8 @@ func (s *standbyClose) fence(c *call, targets []nodeclient.Target) error {
 	return c.reportClosed()
 }
 
-// errNoClosing means that the node lacks the route for closing.
-var errNoClosing = errors.New("this broker cannot be closed: that needs amqpd 0.9.0 or later")
+// errNoClosing means that the broker lacks the route for closing, as RabbitMQ does.
+var errNoClosing = errors.New("this broker cannot be closed: that needs amqpd")
 
 // mayPass reports whether a later attempt may succeed without a change by the user. A wrong password or a held upgrade
 // must end the wait, or the user would believe that the site will be fenced.

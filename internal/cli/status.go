@@ -111,7 +111,7 @@ func (c *call) readStatus() (s *status, err error) {
 		return nil, err
 	}
 	s.responses["closed"], err = c.fetch(path("closed"), &s.closed)
-	if err != nil && !lacksRoute(err) { // releases before 0.9.0 cannot be closed
+	if err != nil {
 		return nil, err
 	}
 	switch state, err := c.cluster(); {
@@ -122,18 +122,14 @@ func (c *call) readStatus() (s *status, err error) {
 		return nil, err
 	}
 	if s.cluster != nil {
-		switch response, err := c.fetch(path("standbys"), &s.standbys); {
-		case err == nil:
-			s.responses["standbys"] = response
-		case !nodeclient.HasStatus(err, http.StatusNotFound): // releases before 0.9.0 have no standbys
+		s.responses["standbys"], err = c.fetch(path("standbys"), &s.standbys)
+		if err != nil {
 			return nil, err
 		}
 	}
-	if !before080.MatchString(s.overview.Version) {
-		route := path(append([]string{"queues"}, scope...)...) + "?replicas=one&page=1&page_size=5&columns=vhost,name"
-		if s.responses["unreplicated"], err = c.fetch(route, &s.unreplicated); err != nil {
-			return nil, err
-		}
+	route := path(append([]string{"queues"}, scope...)...) + "?replicas=one&page=1&page_size=5&columns=vhost,name"
+	if s.responses["unreplicated"], err = c.fetch(route, &s.unreplicated); err != nil {
+		return nil, err
 	}
 	s.responses["health"], err = c.fetch(path(append([]string{"health", "findings"}, scope...)...), &s.health)
 	return s, err
@@ -169,16 +165,13 @@ func (s *status) printUnreplicated(c *call) {
 		names = append(names, qualified(q.Vhost, q.Name))
 	}
 	count := s.unreplicated.Count
-	switch {
-	case s.responses["unreplicated"] == nil:
-		c.println("Queues without replicas: unknown, because the node runs a release before 0.8.0")
-	case count == 0:
+	if count == 0 {
 		c.println("Queues without replicas: none")
-	default:
-		c.println("Queues without replicas: %s (%s)", terminal.Number(int64(count)), listed(names, count))
-		if s.cluster != nil && len(s.cluster.Nodes) > 1 {
-			c.println("They would not survive the loss of a node. See amqpd queue mirror --help")
-		}
+		return
+	}
+	c.println("Queues without replicas: %s (%s)", terminal.Number(int64(count)), listed(names, count))
+	if s.cluster != nil && len(s.cluster.Nodes) > 1 {
+		c.println("They would not survive the loss of a node. See amqpd queue mirror --help")
 	}
 }
 

@@ -43,9 +43,9 @@ type Identity struct {
 	PluginsFile string `json:"plugins_file,omitempty"`
 	// PinnedPlugins names, with spaces between them, the plugins for which settings override that file.
 	PinnedPlugins string `json:"pinned_plugins,omitempty"`
-	// RabbitMQVersion is the version that the node announces. An earlier release does not report it.
+	// RabbitMQVersion is the version that the node announces.
 	RabbitMQVersion string `json:"rabbitmq_version,omitempty"`
-	// WaitsFor says what a node without a majority is waiting for, and what to do. An earlier release does not report it.
+	// WaitsFor says what a node without a majority is waiting for, and what to do.
 	WaitsFor string `json:"waits_for,omitempty"`
 }
 

@@ -15,7 +15,7 @@ const (
 	TunnelProtocol = "amqp"
 )
 
-// ErrNoTunnel means that the node's release is older than the tunnel.
+// ErrNoTunnel means that the server has no tunnel, as is true of the HTTP API's public port.
 var ErrNoTunnel = errors.New("the node cannot carry AMQP over its control socket")
 
 // Tunnel returns a connection on which the node speaks AMQP 0-9-1. That connection accepts any login and has all permissions,

@@ -129,8 +129,6 @@ func (c *job) download(w io.Writer) (*archive.Reader, error) {
 		return nil, fmt.Errorf("cannot write the archive: %w", out.err)
 	case err != nil && !errors.Is(err, archive.ErrIncomplete):
 		return nil, fmt.Errorf("the node did not send a complete archive: %w", err)
-	case err == nil && r.Manifest.Vhost != c.Vhost:
-		return nil, fmt.Errorf("%s cannot back up a single virtual host: it needs amqpd 0.9.0 or later", c.Node.Node)
 	}
 	return r, err
 }

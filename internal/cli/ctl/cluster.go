@@ -110,9 +110,8 @@ func forgetNode(c *call) error {
 	}
 	var cluster struct {
 		Nodes []struct {
-			Name         string
-			HoldsDelayed bool     `json:"holds_delayed_messages"` // all that an earlier release tells
-			HeldAlone    []string `json:"holds_alone"`
+			Name      string
+			HeldAlone []string `json:"holds_alone"`
 		}
 	}
 	if err := c.get("/api/cluster", &cluster); err != nil {
@@ -130,7 +129,7 @@ func forgetNode(c *call) error {
 		keep = keep || q.Node == name && len(q.Copies) > 0
 	}
 	for _, n := range cluster.Nodes {
-		keep = keep || n.Name == name && (n.HoldsDelayed || len(n.HeldAlone) > 0)
+		keep = keep || (n.Name == name && len(n.HeldAlone) > 0)
 	}
 	return c.delete(path("nodes", name) + fmt.Sprintf("?queues=%t", !keep))
 }

@@ -15,7 +15,7 @@ const importPreviewTimeout = time.Minute
 // previewRoute returns the path of the preview for the path of an import.
 func previewRoute(route string) string { return "/api/preview" + strings.TrimPrefix(route, "/api") }
 
-// lacksPreviews reports whether a preview has failed because the broker is a RabbitMQ, or an amqpd before 0.8.0.
+// lacksPreviews reports whether a preview has failed because the broker is a RabbitMQ.
 func lacksPreviews(err error) bool {
 	return hasStatus(err, http.StatusNotFound) || hasStatus(err, http.StatusMethodNotAllowed)
 }
@@ -25,7 +25,7 @@ func (c *call) tryImport(route string, file []byte) error {
 	var preview changePreview
 	err := c.node.do(c.ctx, http.MethodPost, previewRoute(route)+"?page_size=1", bytes.NewReader(file), &preview)
 	if lacksPreviews(err) {
-		return fail(exitUnavailable, "--dry-run needs amqpd 0.8.0 or later on the node. Nothing has been imported.")
+		return fail(exitUnavailable, "--dry-run needs amqpd, and this broker has no previews. Nothing has been imported.")
 	}
 	if err != nil {
 		return err

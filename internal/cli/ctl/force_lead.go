@@ -3,7 +3,6 @@ package ctl
 import (
 	"fmt"
 	"net/http"
-	"regexp"
 	"strings"
 )
 
@@ -26,9 +25,6 @@ type candidate struct {
 
 // forceLead implements amqpd ctl force_lead.
 func forceLead(c *call) error {
-	if err := c.checkComparesReplicas(); err != nil {
-		return err
-	}
 	var q struct {
 		State  string
 		Copies []candidate
@@ -44,24 +40,6 @@ func forceLead(c *call) error {
 	}
 	c.banner("Force-promoting node %s to leader of queue '%s' in vhost '%s' ...", c.args[1], c.args[0], c.vhost)
 	return c.post(path("queues", c.vhost, c.args[0], "actions"), object{"action": "force_lead", "node": c.args[1]})
-}
-
-// withoutComparison matches the releases that force-promote any replica, whatever the other replicas hold.
-var withoutComparison = regexp.MustCompile(`^0\.[0-7]\.`)
-
-// checkComparesReplicas fails for a node of such a release, which may still run during an upgrade.
-func (c *call) checkComparesReplicas() error {
-	var overview struct {
-		Version string `json:"amqpd_version"`
-	}
-	if err := c.get("/api/overview?columns=amqpd_version", &overview); err != nil {
-		return err
-	}
-	if withoutComparison.MatchString(overview.Version) {
-		return fail(exitUnavailable, "%s runs amqpd %s, which does not compare the replicas and could delete the messages of a better one. "+
-			"Nothing has been changed. Run this command on an upgraded node (0.8.0 or later).", c.node.Node, overview.Version)
-	}
-	return nil
 }
 
 // listCandidates prints the replicas of a queue, and the broker's proposal.

@@ -89,7 +89,7 @@ func checkReplicaContents(c *call) error {
 	case everywhere && len(c.args) > 0:
 		return c.misused("a queue cannot be combined with --across-all-vhosts.")
 	case everywhere:
-		where, scope, missing = "all vhosts", nil, errors.New("the node runs an earlier release, which cannot compare replicas")
+		where, scope, missing = "all vhosts", nil, errors.New("this broker cannot compare replicas; the command needs amqpd")
 	case len(c.args) > 0:
 		where, scope, missing = "queue "+c.args[0]+" in "+where, append(scope, c.args[0]), errNoQueue
 	}

@@ -27,7 +27,7 @@ type changePreview struct {
 	Queues struct{ Governed int }
 }
 
-// preview asks the node what a change will do. The result is empty if the node cannot say, as one before 0.8.0 cannot. The
+// preview asks the node what a change will do. The result is empty if the node cannot say, as RabbitMQ cannot. The
 // change is then made as before, and reports its own errors.
 func (c *call) preview(path string, body any) changePreview {
 	p, _ := c.previewWithin(previewTimeout, path, body)

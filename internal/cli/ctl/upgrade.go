@@ -45,15 +45,15 @@ func (c *call) awaitSafeToStop(what, check string) error {
 // maintain drains or revives the node. A standalone node only changes its status.
 func (c *call) maintain(request object) (clustered bool, err error) {
 	err = c.post(path("nodes", c.node.Node, "actions"), request)
-	sign := err // a standalone node has no preview, and one of an earlier release refuses the action too
-	if err == nil {
-		_, sign = c.previewDrain(0)
+	if err != nil {
+		return true, err
 	}
-	if hasStatus(sign, http.StatusBadRequest) && strings.HasSuffix(sign.Error(), api.NotClustered) {
+	_, err = c.previewDrain(0) // a standalone node has no preview
+	if hasStatus(err, http.StatusBadRequest) && strings.HasSuffix(err.Error(), api.NotClustered) {
 		c.banner("Node %s is not in a cluster, so its queues stay where they are", c.node.Node)
 		return false, nil
 	}
-	return true, err
+	return true, nil
 }
 
 // drainPreview says what would happen to the queues if the node stopped once it is drained.
@@ -80,8 +80,8 @@ func drain(c *call) error {
 	}
 	p, err := c.previewDrain(math.MaxInt32)
 	switch {
-	case err != nil && move: // a node of an earlier release ignores move_queues
-		return fail(exitUnavailable, "Node %s is drained, but cannot say whether its queues move; it may run an earlier release: %s", c.node.Node, err)
+	case err != nil && move:
+		return fail(exitUnavailable, "Node %s is drained, but cannot say whether its queues move: %s", c.node.Node, err)
 	case err != nil: // the node is drained, so the hook that stops it must not fail
 		fmt.Fprintf(c.Err, "Warning: could not list the queues that the stop will affect: %s\n", err)
 		return nil

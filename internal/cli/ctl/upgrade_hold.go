@@ -15,7 +15,7 @@ type upgradeHold struct {
 // RabbitMQ's do by default.
 func (c *call) upgradeHold() *upgradeHold {
 	var u upgradeHold
-	err := c.get("/api/upgrade", &u) // an earlier release lacks the route
+	err := c.get("/api/upgrade", &u) // RabbitMQ lacks the route
 	if err != nil || (!u.Held && !u.Asked) {
 		return nil
 	}

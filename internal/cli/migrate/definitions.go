@@ -138,9 +138,6 @@ func (m *migration) tryImport(ctx context.Context) error {
 		return operation.Fail(operation.ExitUnavailable, "the target's cluster has no majority; start the nodes that are down")
 	}
 	err = m.target.Do(ctx, http.MethodPost, "/api/import-plan", m.imported.Definitions, nil)
-	if nodeclient.HasStatus(err, http.StatusNotFound) { // a release before 0.6.0
-		return nil
-	}
 	return explainRefusal(err)
 }
 

@@ -130,7 +130,7 @@ func fetch(ctx context.Context, node *nodeclient.Client, request *archive.Reques
 	defer silence.Stop()
 	answer, err := post(ctx, node, request)
 	if nodeclient.HasStatus(err, http.StatusNotFound) || nodeclient.HasStatus(err, http.StatusMethodNotAllowed) {
-		return errors.New("a standby needs amqpd 0.9.0 or later on all nodes")
+		return errors.New("this broker cannot feed a standby: that needs amqpd")
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
