@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/base64"
 	"encoding/binary"
-	"hash/fnv"
 	"net/http"
 	"net/url"
 	"slices"
@@ -66,25 +65,12 @@ func matchesSegment(b *meta.Binding, segment string) bool {
 	if len(b.Arguments) == 0 {
 		return hash == ""
 	}
-	return hash == argumentsHash(b.Arguments) || hash == legacyArgumentsHash(b.Arguments)
+	return hash == argumentsHash(b.Arguments)
 }
 
 // argumentsHash returns the part of a properties_key that identifies the arguments.
 func argumentsHash(args amqp.Table) string {
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, termhash.Arguments(args)))
-}
-
-// legacyArgumentsHash returns the hash that version 0.1 used instead. Tools may have stored it.
-func legacyArgumentsHash(args amqp.Table) string {
-	fields := slices.Clone(args)
-	slices.SortFunc(fields, func(a, b amqp.Field) int { return strings.Compare(a.Key, b.Key) })
-	h := fnv.New32a()
-	text, err := fields.MarshalJSON()
-	if err != nil {
-		text = []byte(err.Error())
-	}
-	_, _ = h.Write(text) // writing to a hash never fails
-	return base64.RawURLEncoding.EncodeToString(h.Sum(nil))
 }
 
 // formEncode keeps letters, digits, ".", "-" and "_", writes a space as "+" and escapes every other
