@@ -1,9 +1,6 @@
 package migrate
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -206,8 +203,7 @@ var cases = map[string]func(t *testing.T, p *pair){
 		p.target.fill("q", false, nil, []string{"1"})
 		p.has(nil, numbered(2))
 	},
-	"an earlier release has left a batch on both nodes": func(t *testing.T, p *pair) { legacy(t, p, 1) },
-	"an earlier release has stopped between batches":    func(t *testing.T, p *pair) { legacy(t, p, 2) },
+	"a numbered checkpoint is refused": refusesNumberedCheckpoint,
 	"an alarm on the target is named": func(_ *testing.T, p *pair) {
 		p.source.fill("q", false, nil, numbered(3))
 		limit := func(bytes string) {
@@ -228,31 +224,22 @@ var cases = map[string]func(t *testing.T, p *pair){
 	},
 }
 
-// legacy resumes a migration that was started by the release with numbered checkpoints. There are six
-// identical messages in batches of two. The target has committed two batches, and the source has
-// committed the acks of acknowledged batches.
-func legacy(t *testing.T, p *pair, acknowledged int) {
-	same := slices.Repeat([]string{"x"}, 6)
-	p.source.fill("q", false, nil, same[2*acknowledged:])
-	p.target.fill("q", false, nil, same[:4])
-	ch, done := p.source.connect()
-	for range 2 { // that release also held the next batch
-		_, _, err := ch.Get("q", false)
-		must.OK(t, err)
-	}
+// refusesNumberedCheckpoint meets the checkpoint of 0.2.0, whose last batch is on both brokers. The run changes nothing, and so
+// the next run is refused too.
+func refusesNumberedCheckpoint(t *testing.T, p *pair) {
+	p.source.fill("q", false, nil, numbered(4))
+	p.target.fill("q", false, nil, numbered(2))
+	marks := mover.Queue{Name: "q"}.Checkpoint()
+	p.target.fill(marks, false, amqp.Table{"x-max-length": 1}, nil)
+	ch, done := p.target.connect()
+	must.OK(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(1), "count": int64(2)}}))
+	must.Eventually(t, "the checkpoint does not arrive", func() bool { return p.target.length(marks) == 1 })
 	done()
-	digest := sha256.Sum256([]byte(strings.Repeat(fmt.Sprintf("1 %q %q %q x", "", "q", ""), 2)))
-	for s, number := range map[side]int{p.source: acknowledged, p.target: 2} {
-		marks := mover.Queue{Name: "q"}.Checkpoint()
-		s.fill(marks, false, amqp.Table{"x-max-length": 1}, nil)
-		ch, done := s.connect()
-		must.OK(t, ch.Publish("", marks, false, false, amqp.Publishing{Headers: amqp.Table{"number": int64(number), "count": int64(2), "digest": hex.EncodeToString(digest[:])}}))
-		must.Eventually(t, "the checkpoint does not arrive", func() bool { return s.length(marks) == 1 })
-		done()
+	for range 2 {
+		p.expect(exitLeft, nil, "finish that migration with amqpd 0.9.0")
+		must.Eventually(t, "the checkpoint is gone", func() bool { return p.target.length(marks) == 1 })
 	}
-	p.expect(0, nil)
-	p.has(nil, same)
-	must.Eventually(t, "a checkpoint is left", func() bool { return len(p.source.leftovers())+len(p.target.leftovers()) == 0 })
+	p.has(numbered(4), numbered(2))
 }
 
 // A cluster commits a transaction separately on each node. Here the queue and the checkpoint are on

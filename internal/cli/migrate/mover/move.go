@@ -29,6 +29,10 @@ var (
 	errGroupWaits = errors.New("the rest is behind messages of the same groups that wait on the source")
 	errAttempts   = fmt.Errorf("%d attempts have failed, and each counts towards its delivery limit on the source; "+
 		"remove the cause, then pass --ignore-delivery-limit", maxAttempts)
+
+	// errNumberedCheckpoint refuses a checkpoint that 0.2.0 or an earlier release has stored. Its last batch may be on both
+	// brokers, and would be copied again.
+	errNumberedCheckpoint = errors.New("an old release of amqpd has left its move unfinished")
 )
 
 // move is one run on one queue.
@@ -41,12 +45,11 @@ type move struct {
 
 	state            amqp.Queue // the source's queue, when no message was held
 	copied, doubtful multiset   // see checkpoint.resume
-	legacy           *legacyMark
-	held, attempts   int  // see checkpoint
-	size             int  // of the next batch
-	fresh            bool // the last message taken was not a redelivery, so none of those behind it is
-	bytes            int  // at least those in the target's queue, as the target counts them
-	measured         int  // the messages in that queue that bytes includes
+	held, attempts   int        // see checkpoint
+	size             int        // of the next batch
+	fresh            bool       // the last message taken was not a redelivery, so none of those behind it is
+	bytes            int        // at least those in the target's queue, as the target counts them
+	measured         int        // the messages in that queue that bytes includes
 }
 
 // run moves batches until the queue is empty or there is a reason to stop.
@@ -109,8 +112,9 @@ func (v *move) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if v.legacy, err = readLegacyMark(v.source, headers); err != nil {
-		return err
+	if _, isNumbered := headers["number"]; isNumbered {
+		return fmt.Errorf("%w; finish that migration with amqpd 0.9.0, or delete the queue %q on both brokers, "+
+			"which may copy one batch twice", errNumberedCheckpoint, v.queue.Checkpoint())
 	}
 	last := parseCheckpoint(headers)
 	for deadline := time.Now().Add(requeueTimeout); ; {
@@ -127,7 +131,7 @@ func (v *move) resume(ctx context.Context) error {
 	v.copied, v.doubtful = last.resume(v.state.Messages, onTarget.Messages)
 	if v.ToRabbitMQ {
 		v.doubtful.add(v.copied.list()...)
-		v.copied, v.legacy = multiset{}, nil
+		v.copied = multiset{}
 	}
 	v.attempts, v.size = last.attempts, firstBatch
 	if len(last.batch) > 0 && v.state.Messages != last.sourceLength {
@@ -152,8 +156,6 @@ func (v *move) batchSize(targetLength int) int {
 		room = *limit - targetLength + len(v.copied.list())
 	}
 	switch {
-	case v.legacy != nil:
-		return min(v.legacy.count, v.state.Messages)
 	case room <= 0:
 		return 0
 	case v.held > 0 && v.queue.Quorum && !(v.queue.DeliveryLimit && v.Persist):
@@ -174,26 +176,10 @@ func (v *move) idle() checkpoint {
 // take counts an attempt on the target, and takes up to n messages.
 func (v *move) take(n int) ([]amqp.Delivery, error) {
 	v.held, v.attempts = n, v.attempts+1
-	if v.legacy == nil {
-		if err := v.target.commit(nil, v.idle()); err != nil {
-			return nil, err
-		}
-		return v.source.take(n)
-	}
-	// A legacy mark may be overwritten only when its batch is known by fingerprints.
-	batch, err := v.source.take(n)
-	if err != nil {
+	if err := v.target.commit(nil, v.idle()); err != nil {
 		return nil, err
 	}
-	set := v.doubtful
-	if v.legacy.matches(batch) {
-		set = v.copied
-	}
-	for i := range batch {
-		set.add(fingerprintOf(&batch[i]))
-	}
-	v.legacy = nil
-	return batch, v.target.commit(nil, v.idle())
+	return v.source.take(n)
 }
 
 // step moves one batch of up to n messages, and returns how many have left the source.
@@ -288,16 +274,13 @@ func (v *move) fits(d *amqp.Delivery, targetLength int) bool {
 // needs one. For a queue with a TTL, the next run needs to know that it resumes an interrupted move.
 func (v *move) stop(reason error) error {
 	interrupted := errors.Is(reason, context.Canceled) || errors.Is(reason, context.DeadlineExceeded)
-	switch {
-	case v.legacy != nil:
-		return reason
-	case len(v.copied) > 0 || v.attempts > 0 || (interrupted && v.queue.Expiring):
+	if len(v.copied) > 0 || v.attempts > 0 || (interrupted && v.queue.Expiring) {
 		return errors.Join(reason, v.target.commit(nil, v.idle()))
 	}
 	return errors.Join(reason, v.finish())
 }
 
-// finish deletes the checkpoint, and then the mark that an earlier release may have left on the source.
+// finish deletes the checkpoint, and then the one that a move in the other direction may have left on the source.
 func (v *move) finish() error {
 	if v.ToRabbitMQ {
 		err := v.target.ExchangeDelete(v.queue.Checkpoint(), false, false)
