@@ -90,8 +90,6 @@ export function MessageCounts({ counts, q, headers }) {
   if (report || !running) shown.current = report?.groups ?? [];
   const [deaths, keys, byHeader] = shown.current;
   const values = byHeader?.by === `header:${q.by}` ? byHeader : undefined;
-  const lacksCounts = error?.status === 405 || (error?.status === 404 && !error.reason?.includes('NOT_FOUND'));
-  if (lacksCounts) return html`<p class="found muted">The queue’s node runs an older release, which cannot count.</p>`;
   const cause = (row) => `${reasonText(row.value)} in ${row.queue}`;
   return html`
     <section class="m-counts" aria-label="Counts">
