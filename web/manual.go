@@ -13,7 +13,7 @@ import (
 // The manual's pages are plain HTML, so that they need no login and no script:
 //
 //	manual/                      the contents
-//	manual/run/upgrade#go-back   a page, with the name and the anchor that "amqpd help" takes
+//	manual/run/upgrade#ANCHOR    a page, with the name and the anchor that "amqpd help" takes
 //	manual/search?q=WORDS        the search
 //	manual/images/…              the pictures
 //
@@ -42,17 +42,13 @@ func manualFile(name string) (typedName string, content []byte) {
 	return ".html", manualFrame(name, page.Title(), "", body)
 }
 
-// manualRedirect returns the relative address of the page that another name stands for, such as a former one, or "".
+// manualRedirect returns the relative address of the page that another name stands for, such as one without its folder, or "".
 func manualRedirect(name string) string {
 	found := manual.Find(name)
 	if len(found) == 0 {
 		return ""
 	}
-	target := found[0].Name
-	if whole := manual.Find(target); whole[0].Text != found[0].Text { // the former page is a section now
-		target += "#" + manual.Anchor(found[0].Title())
-	}
-	return upFrom(name) + target
+	return upFrom(name) + found[0].Name
 }
 
 // upFrom returns the relative address of the contents, as seen from a page.

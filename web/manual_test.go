@@ -51,11 +51,10 @@ func TestManual_HasNoDeadLinks(t *testing.T) {
 
 func TestManual_Redirects(t *testing.T) {
 	for from, want := range map[string]string{
-		"/manual":                      "manual/",
-		"/manual/upgrade":              "./run/upgrade",
-		"/manual/run/upgrade.md":       "./../run/upgrade",
-		"/manual/run/compare-replicas": "./../reference/releases#compare-the-replicas",
-		"/manual/run/nothing":          "",
+		"/manual":                "manual/",
+		"/manual/upgrade":        "./run/upgrade",
+		"/manual/run/upgrade.md": "./../run/upgrade",
+		"/manual/run/nothing":    "",
 	} {
 		w := get(t, Handler(), from)
 		if got := w.Header().Get("Location"); got != want || (want == "" && w.Code != http.StatusNotFound) {

@@ -26,7 +26,7 @@ func TestManual_PrintsAPage(t *testing.T) {
 			t.Errorf("amqpd help %s prints %.100q", name, got)
 		}
 	}
-	if got := help(t, "upgrade.md#go-back"); !strings.HasPrefix(got, "## How do I roll back") || strings.Contains(got, "## How do I finish") {
+	if got := help(t, "upgrade.md#how-do-i-roll-back-or-downgrade-to-the-previous-version"); !strings.HasPrefix(got, "## How do I roll back") || strings.Contains(got, "## How do I finish") {
 		t.Errorf("the section is %q", got)
 	}
 }

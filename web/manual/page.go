@@ -50,9 +50,6 @@ func Find(link string) (found []Page) {
 			found = append(found, p)
 		}
 	}
-	if present := movedTo(name, anchor); found == nil && present != "" {
-		return Find(present)
-	}
 	return found
 }
 

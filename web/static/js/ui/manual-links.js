@@ -3,7 +3,7 @@ import { html } from '../core/dom.js';
 
 /**
  * A link that opens in a tab of its own, so that a form or a list stays as it is.
- * @param {{to: string, class?: string, children?: *}} props to is a name that “amqpd help” takes, such as run/upgrade#go-back
+ * @param {{to: string, class?: string, children?: *}} props to is a name that “amqpd help” takes, such as run/upgrade#can-i-still-roll-back
  */
 export const ManualLink = ({ to, children, ...rest }) => html`<a href=${`manual/${to}`} target="_blank" rel="noopener" ...${rest}>${children}</a>`;
 
