@@ -1,7 +1,7 @@
 {{- /*
-The Secrets of earlier revisions stay in the release, unchanged, while a pod mounts them. That includes the Secrets without
-a checksum, which the chart of 0.7.0 made. When no pod mounts a Secret, one upgrade takes away its annotations, and the
-next leaves it out, so that Helm deletes it.
+The Secrets of earlier revisions stay in the release, unchanged, while a pod mounts them. When no pod mounts a Secret,
+one upgrade takes away its annotations, and the next leaves it out, so that Helm deletes it. Because that takes two upgrades,
+a cluster can still store a Secret whose name has no checksum, as the chart of 0.7.0 made them.
 */}}
 {{- $name := include "amqpd.name" . }}
 {{- $current := list (include "amqpd.settingsSecret" .) }}
