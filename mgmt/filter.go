@@ -261,7 +261,7 @@ func setHeaders(f *broker.MessageFilter, texts []string) error {
 	return nil
 }
 
-// filter parses the conditions in the query. Empty values, which HTML forms and the commands of earlier releases send, are ignored.
+// filter parses the conditions in the query. Empty values, which HTML forms send, are ignored.
 // That includes an empty exchange: the default exchange is written amq.default. No request that changes messages has such a query.
 func (c *call) filter() (f broker.MessageFilter, err error) {
 	for _, field := range filterFields {

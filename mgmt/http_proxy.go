@@ -34,8 +34,8 @@ const (
 	proxiedUser     = "X-Amqpd-User"
 	proxiedPeer     = "X-Amqpd-Peer"
 	proxiedOperator = "X-Amqpd-Operator" // present if the caller is the other node's operator
-	// proxiedLogin replaces proxiedUser for a user from a login backend. So an older node refuses the
-	// request, and does not take the caller for an internal user of the same name.
+	// proxiedLogin replaces proxiedUser for a user from a login backend. So the other node cannot
+	// take the caller for an internal user of the same name.
 	proxiedLogin = "X-Amqpd-Login"
 )
 
@@ -166,7 +166,7 @@ func (c *call) admitProxied() error {
 		c.becomeOperator(&operator{name: c.r.Header.Get(proxiedUser)})
 		return c.allowed()
 	}
-	if login := c.r.Header.Get(proxiedLogin); login != "" && c.r.Header.Values(proxiedUser) == nil { // an older node passes on a client's header
+	if login := c.r.Header.Get(proxiedLogin); login != "" {
 		exported, _ := base64.StdEncoding.DecodeString(login)
 		user, valid := c.s.broker.ResumeLogin(exported)
 		if !valid {

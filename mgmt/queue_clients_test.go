@@ -116,7 +116,7 @@ func TestRates_OfAnotherNodesClientAreInTheFirstAnswer(t *testing.T) {
 	})
 }
 
-// The second node does not sample here, so like a node of 0.7.0 it sends no rates.
+// The second node does not sample here, so it sends no rates.
 func TestRates_OfADiscoveredConnectionAreRightOrAbsent(t *testing.T) {
 	inCluster(t, 2, func(w *memcluster.Cluster, apis []*fixture) {
 		apis[0].startSampling()
