@@ -35,7 +35,6 @@ func Pages() (pages []Page) {
 
 // Find returns the pages with a name. The name may lack its folder, or be a link from another page, such as
 // "../run/users.md#passwords". With an anchor, each result is only that section.
-// The former name of a page or section finds the text at its present place.
 func Find(link string) (found []Page) {
 	name, anchor, _ := strings.Cut(strings.ToLower(link), "#")
 	name = strings.TrimSuffix(strings.TrimPrefix(strings.TrimLeft(name, "./"), "docs/"), ".md")
