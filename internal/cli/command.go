@@ -141,8 +141,8 @@ func addCommonFlags(cmd *cobra.Command, common *pflag.FlagSet) {
 	_ = cmd.RegisterFlagCompletionFunc("context", completeContexts) // the flag exists
 }
 
-// forWholeCluster marks a command that concerns all virtual hosts, with its verbs. The help leaves --vhost out. Earlier releases accepted
-// the flag, so the command warns of it, or refuses it if the flag could be taken for a limit on what is lost.
+// forWholeCluster marks a command that concerns all virtual hosts, with its verbs. The help leaves --vhost out. Scripts may pass
+// the flag to every command, so the command only warns of it, or refuses it if the flag could be taken for a limit on what is lost.
 func forWholeCluster(cmd *cobra.Command) *cobra.Command {
 	for _, verb := range cmd.Commands() {
 		forWholeCluster(verb)

@@ -33,7 +33,7 @@ var RabbitDefaults = map[string]string{
 // OpenMetrics is the address at which other machines can read the metrics.
 const OpenMetrics = ":15692"
 
-// recordName is the file in the data directory that lists the keys with RabbitMQ's default. Earlier releases ignore it.
+// recordName is the file in the data directory that lists the keys with RabbitMQ's default.
 const recordName = "RABBITMQ_DEFAULTS"
 
 // recordedKeys are the keys that a new record lists.

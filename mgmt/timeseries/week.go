@@ -25,7 +25,7 @@ const (
 // week is the coarsest span of the saved series. It is kept only on disk, so it costs no memory for each object: when a
 // step has ended, the samples in memory are summarized and appended to the file.
 //
-// It has its own file, because release 0.8.0 deletes the keys that it does not know from the archive's file.
+// It has its own file, beside the archive's.
 // Sampler.sampling guards the fields. Readers use only db and node, which never change.
 type week struct {
 	db   *kv.DB

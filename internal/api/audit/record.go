@@ -55,7 +55,7 @@ const (
 	done class = iota
 	refusedLogin
 	refusedOther
-	observation // stored as done, because 0.8.0 would reuse the IDs of records whose class it does not know
+	observation // stored as done, because the format of a record has only the other classes
 	numClasses
 )
 
