@@ -152,8 +152,6 @@ func (b *Broker) checkDetails(list []archive.Message, queues []*queueRef, what a
 		case !m.HasDetails():
 		case queues[0].delays != nil || queues[0].stream != nil:
 			return amqp.PreconditionFailed(0, "%s cannot hold messages that wait or have keys", what)
-		case !b.hasDelivery():
-			return amqp.PreconditionFailed(0, "messages that wait or have keys need all nodes to be upgraded").Because(amqp.CauseUnsupported)
 		case strings.HasPrefix(queues[0].name, meta.RecoveredPrefix): // it lacks the arguments of its origin, and an operator decides its messages
 		case (m.State == archive.Prepared || m.State == archive.Cancellable) && !queues[0].prepared:
 			return amqp.PreconditionFailed(0, "%s lacks x-prepared-messages, and the backup has undecided messages for it", what)

@@ -149,7 +149,7 @@ func (b *Broker) join() error {
 		return fmt.Errorf("cluster: %w", err)
 	}
 	b.node.BeginServing()
-	b.readFeatures()
+	b.node.ReadFeatures()
 	b.node.LogGenerations(b.Generation())
 	b.readPeerAlarms()
 	b.serveNodes()
@@ -161,13 +161,6 @@ func (b *Broker) join() error {
 		b.life.background.Go(b.pauseMinority)
 	}
 	return nil
-}
-
-// readFeatures follows the features of the members.
-func (b *Broker) readFeatures() {
-	if slices.Contains(b.node.ReadFeatures(), peer.FeatureDelivery) {
-		b.workers.policies.Add(b.reconfigureQueues)
-	}
 }
 
 // clusterConfig returns the node's identity and its callbacks for package cluster. joined is closed once b.node
@@ -207,7 +200,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 		},
 		Changed: func() {
 			if b.node.Serving() {
-				b.readFeatures()
+				b.node.ReadFeatures()
 				b.node.LogGenerations(b.Generation())
 				b.readPeerAlarms()
 				around.update(b.cluster.Members())

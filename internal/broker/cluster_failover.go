@@ -142,7 +142,7 @@ func (b *Broker) outlast(ctx context.Context, q *queueRef, before *meta.View) (c
 // dropTransientExchanges deletes the non-durable exchanges if all nodes were stopped. They are in the
 // Raft log like all definitions, and would otherwise outlive the cluster's processes.
 func (b *Broker) dropTransientExchanges() error {
-	b.readFeatures()
+	b.node.ReadFeatures()
 	view := b.state.View()
 	self, known := view.Node(b.node.ID())
 	if !known || !b.node.Enabled(peer.FeatureQuickFailover) || len(view.TransientExchanges()) == 0 || b.node.OthersMayServe(view) {

@@ -8,7 +8,6 @@ import (
 
 	"amqpd/internal/broker/clients/consume"
 	"amqpd/internal/broker/clients/overdue"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/seqrange"
 	"amqpd/internal/policy"
 	"amqpd/internal/protocol"
@@ -134,7 +133,7 @@ func (ch *channel) takeBack(src *source) bool {
 	c, k := ch.c, src.consumer
 	c.batch.tick()
 	src.queue.counters() // takes the lock, so that a delivery in progress is written first
-	tell := k != nil && ch.consumers[k.Tag] == k && c.caps.cancelNotify && (!c.origin.relayed || c.b.node.Enabled(peer.FeatureReturns))
+	tell := k != nil && ch.consumers[k.Tag] == k && c.caps.cancelNotify
 	c.out.Mu.Lock()
 	held := ch.lose(src)
 	if tell && (c.origin.relayed || consume.IsLink(k.arguments)) {

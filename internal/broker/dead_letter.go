@@ -111,7 +111,7 @@ func (t *batch) noteDeaths(q *localQueue) {
 	}
 	// On a full disk, notes could use up the room for the settlements that free space. Only a commit promises them.
 	hasRoom := t.checked || !t.b.store.Full()
-	if hasRoom && t.b.hasDelivery() {
+	if hasRoom {
 		q.core.NoteLetters(t.now, &t.fx)
 	} else {
 		q.letters.unnotedTo = q.core.OwedBefore()

@@ -581,11 +581,11 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 // whether a length limit has made dead letters.
 func (q *localQueue) configure(t *batch) (overflows bool) {
 	for again := true; again; {
-		d, f, delivery := q.def.Load(), q.policies.Load(), q.b.hasDelivery()
+		d, f := q.def.Load(), q.policies.Load()
 		s, policies := q.settingsWith(d, f)
 		q.mu.Lock()
 		q.listDue(0, t.now)
-		again = !q.gone && (d != q.def.Load() || f != q.policies.Load() || delivery != q.b.hasDelivery())
+		again = !q.gone && (d != q.def.Load() || f != q.policies.Load())
 		if !q.gone && !again {
 			q.keepTarget()
 			q.forgetCuredLosses(&s)

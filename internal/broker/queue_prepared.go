@@ -26,13 +26,13 @@ func (t *batch) restrictPrepared(m *batchMessage, headers []byte, queues []*queu
 	if spent.In(headers)&spent.Decided != 0 {
 		return queues
 	}
-	if m.taps != nil && t.b.hasDelivery() {
+	if m.taps != nil {
 		if role, _, _ := handling.RoleOf(headers); role != queue.Plain {
 			m.taps = nil
 		}
 	}
 	i := slices.IndexFunc(queues, other)
-	if i < 0 || !t.b.hasDelivery() {
+	if i < 0 {
 		return queues
 	}
 	switch role, _, fault := handling.RoleOf(headers); {

@@ -435,7 +435,7 @@ func (b *Broker) hideFeatures(names ...string) {
 	n.cluster.mu.Lock()
 	n.hidden = names
 	n.cluster.mu.Unlock()
-	b.readFeatures()
+	b.node.ReadFeatures()
 }
 
 // A leader that hands over drops the settlements that come too late. They count although their channel has closed.

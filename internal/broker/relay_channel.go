@@ -356,11 +356,6 @@ func (rc *relayChannel) prepare(prefetch uint16) {
 func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 	defer rc.flushWithBatch()
 	o := &rc.ch.c.out
-	if how == queue.Fail && !rc.ch.c.b.hasDelivery() {
-		how = queue.Requeue
-	} else if how == queue.Decline && !rc.ch.c.b.node.Enabled(peer.FeatureReturns) {
-		how = queue.Release
-	}
 	if rc.r.extended {
 		o.Mu.Lock()
 		ended := rc.ended

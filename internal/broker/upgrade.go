@@ -55,7 +55,7 @@ func (b *Broker) FinalizeUpgrade(who Actor) error {
 		return err
 	}
 	if b.cluster != nil {
-		b.readFeatures() // it may lag behind the members
+		b.node.ReadFeatures() // it may lag behind the members
 		err = checkFinalize(b.cluster.Members(), b.node.UpgradeHeld())
 	}
 	if err != nil {

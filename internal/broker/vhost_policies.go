@@ -31,9 +31,6 @@ func (r *queueRef) settings() (policy.Settings, appliedPolicies) {
 
 func (b *Broker) settingsOf(d *meta.Queue, f *match.Result) (policy.Settings, appliedPolicies) {
 	s, effective := policy.ResolveIn(b.Generation(), defs.KindOf(d.Arguments), d.Arguments, f.Ordinary, f.Operator)
-	if !b.hasDelivery() {
-		s = s.WithoutDelivery()
-	}
 	if s.DisconnectedTimeout < 0 {
 		s.DisconnectedTimeout = b.initial.DisconnectedTimeout.Milliseconds()
 	}

@@ -153,26 +153,6 @@ func setRetryType(s *Settings, name string) {
 	}
 }
 
-// WithoutDelivery returns s as if no argument or policy key of a delivery row were set.
-func (s Settings) WithoutDelivery() Settings {
-	s.Retry, s.DelayedDelivery, s.GroupBy, s.JMSGroups = Retry{}, false, "", false
-	s.Deduplicate, s.DeduplicateBy, s.CacheTTL, s.CacheSize = false, "", -1, -1
-	s.Prepared, s.PrepareTimeout = false, -1
-	s.HasCheckExchange, s.CheckExchange, s.HasCheckKey, s.CheckKey = false, "", false, ""
-	s.CountsReturns, s.ReleasesCount = false, false // they take notes, as retries do
-	s.reconcile()
-	return s
-}
-
-// IsDelivery reports whether an argument or a policy key belongs to a delivery row.
-func IsDelivery(name string) bool {
-	row := index.byArgument[name]
-	if row == nil {
-		row = index.byKey[name]
-	}
-	return row != nil && row.Delivery
-}
-
 // Usable returns the stored or imported arguments of a queue of kind k without those of delivery rows
 // that are invalid, and the errors of these. The queue ignores them.
 func Usable(k Kind, args amqp.Table) (usable amqp.Table, ignored []*ArgumentError) {

@@ -20,19 +20,6 @@ func allDelivery() (table amqp.Table) {
 	return table
 }
 
-func TestDelivery_WithoutDeliveryUndoesEveryRow(t *testing.T) {
-	for _, k := range []Kind{Classic, Quorum} {
-		if bad := CheckArguments(k, allDelivery()); bad != nil {
-			t.Fatal(bad)
-		}
-		got, _ := Resolve(k, append(allDelivery(), args("x-delivery-limit", 3, "x-max-length", 1)...), nil, nil)
-		want, _ := Resolve(k, args("x-delivery-limit", 3, "x-max-length", 1), nil, nil)
-		if got.DeliveryLimit != 3 || !reflect.DeepEqual(got.WithoutDelivery(), want) {
-			t.Errorf("%s: %+v\nwithout: %+v", k, got, got.WithoutDelivery())
-		}
-	}
-}
-
 func TestDelivery_OnlyGroupsAndPreparedMessagesAreFixed(t *testing.T) {
 	for _, row := range deliveryRows {
 		fixed := row.Argument == "x-group-by" || row.Argument == "x-prepared-messages"
@@ -45,7 +32,7 @@ func TestDelivery_OnlyGroupsAndPreparedMessagesAreFixed(t *testing.T) {
 		if (InequivalentRelaxed(allDelivery(), only) != nil) != fixed {
 			t.Errorf("%s in a relaxed redeclaration", row.Argument)
 		}
-		if !fixed && row.Key != strings.TrimPrefix(row.Argument, "x-") || !IsDelivery(row.Argument) || IsDelivery(row.Key) == fixed {
+		if (!fixed && row.Key != strings.TrimPrefix(row.Argument, "x-")) || (fixed && row.Key != "") {
 			t.Errorf("%s has the key %q", row.Argument, row.Key)
 		}
 	}

@@ -2,43 +2,10 @@ package defs
 
 import (
 	"fmt"
-	"maps"
-	"slices"
 
-	"amqpd/amqp"
 	"amqpd/exchange"
-	"amqpd/internal/broker/declare/refuse"
 	"amqpd/internal/cluster/meta"
-	"amqpd/internal/policy"
 )
-
-// CheckNoDelivery refuses a command that sets an argument or policy key of policy.IsDelivery, for a cluster in
-// which some node lacks them. A queue that exists may be declared again.
-func CheckNoDelivery(view *meta.View, c meta.Command) error {
-	for _, c := range Flatten(c, nil) {
-		var names []string
-		var args amqp.Table
-		var object string
-		switch c := c.(type) {
-		case meta.PutQueue:
-			if _, exists := view.Queue(c.Queue.Vhost, c.Queue.Name); !exists {
-				args, object = c.Queue.Arguments, refuse.Resource("queue", c.Queue.Vhost, c.Queue.Name)
-			}
-		case meta.SetQueueArguments:
-			args, object = c.Set, refuse.Resource("queue", c.Vhost, c.Name)
-		case meta.PutPolicy:
-			names, object = slices.Sorted(maps.Keys(c.Policy.Definition)), refuse.Resource("policy", c.Policy.Vhost, c.Policy.Name)
-		}
-		for _, f := range args {
-			names = append(names, f.Key)
-		}
-		if i := slices.IndexFunc(names, policy.IsDelivery); i >= 0 {
-			return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "invalid arg '%s' for %s: it needs all nodes of the cluster to be upgraded",
-				names[i], object).Because(amqp.CauseUnsupported)
-		}
-	}
-	return nil
-}
 
 // CheckNoExchange refuses commands that create an exchange which routes as a type that some node lacks.
 func CheckNoExchange(commands []meta.Command, lacking exchange.Kind) error {
