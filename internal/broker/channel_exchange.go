@@ -134,8 +134,6 @@ func (b *Broker) typeRefusal(x exchange.Exchange) *amqp.Error {
 	case t.Name != exchange.LocalRandom:
 	case b.options.Load().NoLocalRandom:
 		return amqp.PreconditionFailed(id, "x-local-random exchange is disabled by configuration")
-	case !b.node.Allows(peer.FeatureRabbitMQ4):
-		return amqp.PreconditionFailed(id, "x-local-random exchanges need all nodes of the cluster to be upgraded").Because(amqp.CauseUnsupported)
 	}
 	return nil
 }

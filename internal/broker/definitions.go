@@ -190,9 +190,6 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		return followUp{}, err
 	}
 	for _, c := range defs.Flatten(c, nil) {
-		if err := b.checkProtection(c); err != nil {
-			return followUp{}, err
-		}
 		if err := b.tenants.Check(c); err != nil {
 			return followUp{}, err
 		}
@@ -229,8 +226,7 @@ func (b *Broker) complete(who Actor, c meta.Command) (meta.Command, error) {
 	if err != nil {
 		return nil, err
 	}
-	c = b.withPolicies(c)
-	return c, match.CheckLocators(c, b.node, b.Generation(), b.compiledPolicies)
+	return b.withPolicies(c), nil
 }
 
 // applied is a change of definitions that has just been applied to the state.

@@ -352,7 +352,7 @@ func (b *Broker) TryImport(r io.Reader, o ImportOptions) (before, after *meta.Vi
 
 // importCommands applies the commands of a definitions file and waits for the store once.
 func (b *Broker) importCommands(t *batch, commands []meta.Command) error {
-	for some := range slices.Chunk(linkrunner.WithMarks(b.withoutRefusedProtection(commands)), peer.CommandsPerProposal) {
+	for some := range slices.Chunk(linkrunner.WithMarks(commands), peer.CommandsPerProposal) {
 		if err := b.merge(t, some); err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/policy"
 )
@@ -160,24 +159,6 @@ func TestGeneration_LeaderLocatorOfClassicQueues(t *testing.T) {
 		}
 		k.bye()
 	}
-}
-
-// What a node of an earlier release would misread is refused until all nodes are upgraded.
-func TestUpgrade_NewDefinitionsWait(t *testing.T) {
-	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(peer.FeatureRabbitMQ4, nodes...)
-	k := dial(t, nodes[0]).guest()
-	k.channel(2)
-	for i, declare := range []amqp.Method{
-		&amqp.ExchangeDeclare{Exchange: "x", Type: "x-local-random"},
-		&amqp.QueueDeclare{Queue: "q", Arguments: amqp.Table{{Key: "x-queue-leader-locator", Value: amqp.LongStr("balanced")}}},
-	} {
-		if m := call[amqp.ChannelClose](k, uint16(i+1), declare); m.ReplyCode != 406 || !strings.Contains(m.ReplyText, "to be upgraded") {
-			t.Errorf("%+v", m)
-		}
-	}
-	k.bye()
 }
 
 func TestLocalRandom_InACluster(t *testing.T) {
