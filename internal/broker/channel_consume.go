@@ -8,7 +8,6 @@ import (
 	"amqpd/internal/broker/clients/wire"
 	"amqpd/internal/broker/declare/refuse"
 	"amqpd/internal/broker/limits/quota"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/peers/relaywire"
 	"amqpd/internal/message"
 	"amqpd/internal/plumbing/steady"
@@ -76,7 +75,7 @@ func (ch *channel) basicConsume(m *amqp.BasicConsume) error {
 
 func (ch *channel) consumeNamed(m *amqp.BasicConsume, name string) error {
 	const id = amqp.MethodBasicConsume
-	if err := consume.Check(m, ch.c.origin.relayed || ch.c.b.node.Allows(peer.FeatureAMQP10)); err != nil {
+	if err := consume.Check(m); err != nil {
 		return err
 	}
 	if is, err := ch.consumeSuper(m, name); is {

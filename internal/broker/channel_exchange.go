@@ -124,16 +124,11 @@ func (b *Broker) typeError(err error) error {
 	return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "%s", e.Text)
 }
 
-// typeRefusal returns the error for a new exchange if the type that it routes as
-// is disabled or some node would route nothing through it.
+// typeRefusal returns the error for a new exchange if the type that it routes as is disabled.
 func (b *Broker) typeRefusal(x exchange.Exchange) *amqp.Error {
-	const id = amqp.MethodExchangeDeclare
-	switch t, _ := x.RoutesAs(); {
-	case t.Name == exchange.JMSTopic && !b.node.Allows(peer.FeatureAMQP10):
-		return amqp.PreconditionFailed(id, "x-jms-topic exchanges need all nodes of the cluster to be upgraded").Because(amqp.CauseUnsupported)
-	case t.Name != exchange.LocalRandom:
-	case b.options.Load().NoLocalRandom:
-		return amqp.PreconditionFailed(id, "x-local-random exchange is disabled by configuration")
+	t, _ := x.RoutesAs()
+	if t.Name == exchange.LocalRandom && b.options.Load().NoLocalRandom {
+		return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "x-local-random exchange is disabled by configuration")
 	}
 	return nil
 }

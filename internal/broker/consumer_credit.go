@@ -5,7 +5,6 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/broker/clients/consume"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/peers/relaywire"
 	"amqpd/internal/plumbing/steady"
 	"amqpd/internal/policy"
@@ -75,9 +74,7 @@ func (k *remoteConsumer) flow(f queue.Flow) {
 	consume.SetFlow(k.credit, f)
 	total, ended := k.credit.Flow, rc.ended
 	rc.ch.c.out.Mu.Unlock()
-	if f.Basic && !(rc.r.extended && rc.ch.c.b.node.Enabled(peer.FeatureAMQP10)) {
-		_, _ = rc.call(&amqp.BasicCredit{ConsumerTag: tag, Credit: uint32(f.UpTo), Drain: f.Drain}, false) // a claim repeats it
-	} else if !ended {
+	if !ended {
 		if f.Drain || f.Echo {
 			rc.r.orderAfterPublishes()
 		}

@@ -8,7 +8,6 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/broker/parttest"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/message"
 	"amqpd/internal/protocol"
 )
@@ -258,9 +257,4 @@ func TestBasicCredit_DrainsEverything(t *testing.T) {
 		k.bye()
 	}
 	onEachType(t, "classic quorum stream", drain)
-	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(peer.FeatureAMQP10, nodes...)
-	p := dial(t, nodes[0]).guest()
-	p.durable(1, "q", nil)
-	drain(t, p, nodes[1])
 }

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/protocol"
 )
 
@@ -72,21 +71,12 @@ func TestSelector_Refusals(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 1)
 	dial(t, nodes[0]).guest().durable(1, "q", nil)
-	withoutFeature(peer.FeatureAMQP10, nodes...)
 	for why, m := range map[string]protocol.Method{
 		"invalid x-selector: unexpected end": selecting("n >"),
-		"upgraded":                           selecting("n > 1"),
-		"x-jms-topic":                        &amqp.ExchangeDeclare{Exchange: "x", Type: "x-jms-topic"},
 		"automatic":                          &amqp.BasicConsume{Queue: "q", Arguments: fields(protocol.BrowseArgument, true)},
 	} {
 		if e := call[amqp.ChannelClose](dial(t, nodes[0]).guest(), 1, m); e.ReplyCode != 406 || !strings.Contains(e.ReplyText, why) {
 			t.Errorf("got %+v, want %q", e, why)
-		}
-	}
-	for _, kind := range []string{`"x-jms-topic"`, `"x-delayed-message","arguments":{"x-delayed-type":"x-jms-topic"}`} {
-		file := `{"exchanges":[{"vhost":"/","name":"x","durable":true,"auto_delete":false,"type":` + kind + `}]}`
-		if err := nodes[0].Import(Actor{}, strings.NewReader(file), ImportOptions{}); err == nil || !strings.Contains(err.Error(), "upgraded") {
-			t.Errorf("import of %s: %v", kind, err)
 		}
 	}
 }

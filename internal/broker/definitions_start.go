@@ -12,7 +12,6 @@ import (
 	"strconv"
 	"sync"
 
-	"amqpd/exchange"
 	"amqpd/internal/auth"
 	"amqpd/internal/broker/declare/defs"
 	"amqpd/internal/broker/declare/match"
@@ -326,18 +325,7 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	if err != nil {
 		return err
 	}
-	if err := b.checkExchangeTypes(commands); err != nil {
-		return err
-	}
 	return b.importCommands(t, commands)
-}
-
-// checkExchangeTypes refuses imported exchanges of a type that some node lacks.
-func (b *Broker) checkExchangeTypes(commands []meta.Command) error {
-	if b.node.Allows(peer.FeatureAMQP10) {
-		return nil
-	}
-	return defs.CheckNoExchange(commands, exchange.JMSTopic)
 }
 
 // TryImport returns the definitions as they are, and as they would be after Import. It changes nothing.

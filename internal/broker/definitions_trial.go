@@ -63,9 +63,6 @@ func (b *Broker) TryDefinitions(who Actor, r io.Reader, o ImportOptions) (*Trial
 	if err != nil {
 		return nil, err
 	}
-	if err := b.checkExchangeTypes(commands); err != nil {
-		return nil, err
-	}
 	t, err := b.Try(who, meta.Merge{Commands: commands})
 	if err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 	"amqpd/internal/broker/declare/refuse"
 	"amqpd/internal/broker/limits/connlimit"
 	"amqpd/internal/broker/limits/tenant"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/peers/relaywire"
 	"amqpd/internal/protocol"
 )
@@ -65,12 +64,7 @@ func (c *conn) LoginAnonymous(user, password string) error {
 	return err
 }
 
-func (c *conn) Node() (string, error) {
-	if !c.b.node.Allows(peer.FeatureAMQP10) {
-		return c.origin.node, amqp.NotImplemented(0, "AMQP 1.0 needs all nodes of the cluster to be upgraded")
-	}
-	return c.origin.node, nil
-}
+func (c *conn) Node() string { return c.origin.node }
 
 func (c *conn) Alarmed() bool {
 	w := &c.b.linkWatchers

@@ -28,8 +28,8 @@ type LinkConn interface {
 	// LoginAnonymous logs in a client that has used the mechanism ANONYMOUS.
 	LoginAnonymous(user, password string) error
 
-	// Node returns the node's name. The error says that some member of the cluster is of a release without links.
-	Node() (string, error)
+	// Node returns the node's name.
+	Node() string
 
 	// Alarmed reports whether an alarm blocks publishers.
 	Alarmed() bool

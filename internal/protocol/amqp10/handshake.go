@@ -109,11 +109,9 @@ func (c *conn) open(f *frame.Frame) error {
 	if err := theirs.Read(&f.Fields); err != nil {
 		return err
 	}
-	node, err := c.links.Node()
+	node := c.links.Node()
 	timeout, sole := time.Duration(c.settings.Tune.Heartbeat)*time.Second, slices.Contains(theirs.Desired, soleConnection)
-	if err == nil {
-		err = c.enter(&theirs, timeout, sole)
-	}
+	err := c.enter(&theirs, timeout, sole)
 	properties := c.broker.Server().Properties.With("node", amqp.LongStr(node)).With("version", amqp.LongStr(announcedVersion))
 	if err != nil && !sole {
 		return err // most clients notice a refusal in time only if no open precedes it

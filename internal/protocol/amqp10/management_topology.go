@@ -67,8 +67,7 @@ func (r *request) describe(n counts) amqp10.Map {
 		q.Durable = r.flag("durable", !r.c.transient.names[n.queue])
 	}
 	if q.Replicas == nil { // some clients cannot read an empty array
-		node, _ := r.c.links.Node()
-		q.Replicas = []string{node}
+		q.Replicas = []string{r.c.links.Node()}
 	}
 	return amqp10.Map{
 		"name", n.queue, "vhost", r.c.vhost,

@@ -7,17 +7,14 @@ import (
 	"amqpd/queue"
 )
 
-// Check returns the 406 for a consumer that cannot be served as it asks. upgraded says whether all nodes have
-// peer.FeatureAMQP10.
-func Check(m *amqp.BasicConsume, upgraded bool) error {
+// Check returns the 406 for a consumer that cannot be served as it asks.
+func Check(m *amqp.BasicConsume) error {
 	const id = amqp.MethodBasicConsume
-	switch s, err := selector.ForConsumer(m.Arguments); {
+	switch _, err := selector.ForConsumer(m.Arguments); {
 	case err != nil:
 		return amqp.PreconditionFailed(id, "%s", err)
 	case Browses(m.Arguments) && !m.NoAck:
 		return amqp.PreconditionFailed(id, "%s needs automatic acknowledgement", protocol.BrowseArgument)
-	case !upgraded && (s != nil || IsLink(m.Arguments) || Browses(m.Arguments)):
-		return amqp.PreconditionFailed(id, "selectors, browsers and link credit need all nodes of the cluster to be upgraded").Because(amqp.CauseUnsupported)
 	}
 	return nil
 }
@@ -36,7 +33,7 @@ func New(m *amqp.BasicConsume, prefetch int) queue.Consumer {
 	c := queue.Consumer{
 		Tag: m.ConsumerTag, NoAck: m.NoAck, Exclusive: m.Exclusive, Prefetch: prefetch,
 		Credit: Credit(m.Arguments), Browses: m.NoAck && Browses(m.Arguments), CountsDoubt: isSet(m.Arguments, protocol.DoubtArgument),
-		ReleasesFreely: isSet(m.Arguments, protocol.DoubtArgument), // it marks a JMS link, also on a node of 0.5.0
+		ReleasesFreely: isSet(m.Arguments, protocol.DoubtArgument), // it marks a JMS link
 	}
 	if v, ok := m.Arguments.Get("x-priority"); ok {
 		c.Priority, _ = v.Int()

@@ -33,19 +33,19 @@ var (
 
 func TestCheck(t *testing.T) {
 	for name, c := range map[string]struct {
-		consume         amqp.BasicConsume
-		mixed, upgraded bool // whether such a cluster accepts it
+		consume  amqp.BasicConsume
+		accepted bool
 	}{
-		"plain":             {amqp.BasicConsume{}, true, true},
-		"selector":          {amqp.BasicConsume{Arguments: selective}, false, true},
-		"invalid selector":  {amqp.BasicConsume{Arguments: table("x-selector", amqp.LongStr("size >"))}, false, false},
-		"link":              {amqp.BasicConsume{Arguments: link}, false, true},
-		"browser":           {amqp.BasicConsume{Arguments: browser, NoAck: true}, false, true},
-		"browser with acks": {amqp.BasicConsume{Arguments: browser}, false, false},
+		"plain":             {amqp.BasicConsume{}, true},
+		"selector":          {amqp.BasicConsume{Arguments: selective}, true},
+		"invalid selector":  {amqp.BasicConsume{Arguments: table("x-selector", amqp.LongStr("size >"))}, false},
+		"link":              {amqp.BasicConsume{Arguments: link}, true},
+		"browser":           {amqp.BasicConsume{Arguments: browser, NoAck: true}, true},
+		"browser with acks": {amqp.BasicConsume{Arguments: browser}, false},
 	} {
-		mixed, upgraded := Check(&c.consume, false), Check(&c.consume, true)
-		if (mixed == nil) != c.mixed || (upgraded == nil) != c.upgraded {
-			t.Errorf("%s: %v in a mixed cluster, %v in an upgraded one", name, mixed, upgraded)
+		err := Check(&c.consume)
+		if (err == nil) != c.accepted {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

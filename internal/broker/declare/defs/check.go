@@ -3,25 +3,8 @@ package defs
 import (
 	"fmt"
 
-	"amqpd/exchange"
 	"amqpd/internal/cluster/meta"
 )
-
-// CheckNoExchange refuses commands that create an exchange which routes as a type that some node lacks.
-func CheckNoExchange(commands []meta.Command, lacking exchange.Kind) error {
-	for _, c := range commands {
-		put, is := c.(meta.PutExchange)
-		if !is {
-			continue
-		}
-		x := &put.Exchange
-		if t, _ := (exchange.Exchange{Type: x.Type, Arguments: x.Arguments}).RoutesAs(); t.Name == lacking {
-			why := string(lacking) + " exchanges need all nodes of the cluster to be upgraded"
-			return &meta.Error{Err: meta.ErrInvalid, Kind: "exchange", Vhost: x.Vhost, Name: x.Name, Why: why}
-		}
-	}
-	return nil
-}
 
 // CheckParameters refuses a command that takes the number of parameters above the limit of their component.
 func CheckParameters(view *meta.View, c meta.Command, limits map[string]int) error {

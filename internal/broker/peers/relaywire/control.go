@@ -21,7 +21,6 @@ const (
 	RequestMeter                       // empty: see allowance
 	RequestAllow                       // uint32: see allowance
 
-	// These need peer.FeatureAMQP10, as do queue.Release and the last two notices.
 	RequestFlow     // limit uint64, serial uint64, flags, consumer tag
 	RequestPause    // empty: see protocol.CreditChannel
 	RequestResume   // likewise
@@ -37,7 +36,7 @@ const (
 	NoticeReport                                      // serial uint64, available uint32, consumer tag: the answer to a RequestFlow
 	NoticeFailures                                    // varint: protocol.Delivery.Failures of the delivery that follows, if it is for a link and not 0
 	NoticeRefused                                     // JSON: replaces the reply to a method whose error leaves the channel open
-	NoticeConsumer                                    // a protocol.ConsumerEvent, consumer tag; a timeout needs peer.FeatureReturns
+	NoticeConsumer                                    // a protocol.ConsumerEvent, consumer tag
 	NoticeCause                                       // the amqp.Cause of the channel.close that follows; only for a relay that has asked for causes
 )
 
