@@ -19,7 +19,7 @@ func pauseQueue(paused bool) handler {
 		return c.done(a.PauseQueue(q.Name, paused))
 	}
 	return func(c *call) error {
-		if q, err := c.queue(); err == nil && c.s.broker.CanPause() {
+		if q, err := c.queue(); err == nil {
 			if n, _ := c.s.nodes.Named(c.s.nodes.NodeOf(q)); n.Running {
 				return c.on(&n, apply)
 			}

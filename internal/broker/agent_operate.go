@@ -7,16 +7,12 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/api/audit"
 	"amqpd/internal/broker/bin"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/browse"
 	"amqpd/internal/cluster/meta"
 	"amqpd/mirror"
 	"amqpd/queue"
 	"amqpd/store"
 )
-
-// CanPause reports whether every node would obey a pause.
-func (b *Broker) CanPause() bool { return b.node.Allows(peer.FeaturePause) }
 
 // PauseQueue stops or resumes the deliveries of a queue or stream. The pause is part of its definition, so it outlasts
 // restarts and failovers. It needs the configure permission.
@@ -27,11 +23,8 @@ func (a *Agent) PauseQueue(name string, paused bool) error {
 			return e
 		}
 		q := ch.c.vhost.queue(name) // a client's exclusive queue can be paused too
-		switch {
-		case q == nil:
+		if q == nil {
 			return amqp.NotFound(id, "no %s", resource("queue", ch.c.vhost.name, name))
-		case paused && !a.b.CanPause():
-			return amqp.PreconditionFailed(id, "queues cannot be paused until all nodes are upgraded").Because(amqp.CauseUnsupported)
 		}
 		for { // it is proposed even if nothing seems to change, because this node's view may be behind
 			if err := a.b.change(ch.c.batch, q.def.Load().Pause(paused)); !errors.Is(err, meta.ErrChanged) {
