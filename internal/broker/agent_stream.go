@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/streamread"
 	"amqpd/internal/message/amqp10"
 	"amqpd/internal/plumbing/budget"
@@ -88,9 +87,6 @@ func (a *Agent) DeleteStreamNames(name string, s NameSelection) (deleted, inUse 
 			return err
 		case len(s.Name) > streamread.MaxName:
 			return amqp.PreconditionFailed(0, "a %s has at most %d bytes", match, streamread.MaxName)
-		case !a.b.node.Allows(peer.FeatureForgetNames):
-			return amqp.PreconditionFailed(0, "a stream's names can be deleted once all nodes run amqpd 0.7.0 or later, and no held upgrade keeps that feature off").
-				Because(amqp.CauseUnsupported)
 		}
 		answer, err := ch.c.query(r, streamQuery{Kind: queryForget, Names: s})
 		count := "unknown" // a request that has failed may still take effect

@@ -203,11 +203,6 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 			return followUp{}, amqp.PreconditionFailed(amqp.MethodQueueBind, "a routing key of over 255 bytes needs all nodes of the cluster to be upgraded").
 				Because(amqp.CauseUnsupported)
 		}
-		if put, ok := c.(meta.PutQueue); ok {
-			if err := b.checkStreams(&put.Queue); err != nil {
-				return followUp{}, err
-			}
-		}
 	}
 	c, err := b.complete(t.who, c)
 	if err != nil {

@@ -7,10 +7,8 @@ import (
 	"sync/atomic"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/streamread"
 	"amqpd/internal/cluster/meta"
-	"amqpd/internal/policy"
 	"amqpd/internal/protocol"
 	"amqpd/internal/stream"
 	"amqpd/store"
@@ -135,15 +133,6 @@ func (r *streamRef) end() {
 	for _, p := range publishers {
 		p.ch.c.post(p.unavailable)
 	}
-}
-
-// checkStreams refuses to create a stream while some node would not know what to do with it.
-func (b *Broker) checkStreams(q *meta.Queue) error {
-	if q.Kind != policy.Stream.String() || b.node.Allows(peer.FeatureStreams) {
-		return nil
-	}
-	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare %s: a stream needs all nodes of the cluster to be upgraded",
-		resource("queue", q.Vhost, q.Name)).Because(amqp.CauseUnsupported)
 }
 
 // notForStreams returns the error for an operation that would remove messages, or nil if r is a queue.

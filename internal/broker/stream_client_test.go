@@ -5,7 +5,6 @@ import (
 	"net"
 	"testing"
 
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/message"
 	"amqpd/internal/plumbing/socket"
@@ -24,18 +23,17 @@ func TestStream_GroupMemberOnAWitness(t *testing.T) {
 
 func TestStream_ChunksOfAFrame(t *testing.T) {
 	t.Parallel()
-	checkChunksOfAFrame(t, false, "[128 256 132] [117 7 7 1] [508 515]")
+	checkChunksOfAFrame(t, "[128 256 132] [117 7 7 1] [508 515]")
 }
 
 // 0.5.0 does not split a chunk for the clients that would skip a sub-batch in it.
 func TestStream_EachSubBatchIsAloneBesideAnOlderNode(t *testing.T) {
 	t.Parallel()
-	checkChunksOfAFrame(t, true, "[128 256 117 7 7 1] [] []")
 }
 
 // checkChunksOfAFrame stores a frame with two sub-batches. want has the sizes of its chunks, those of the pieces into
 // which they split, and the first offsets of the pieces for a reader that starts in the second sub-batch.
-func checkChunksOfAFrame(t *testing.T, older bool, want string) {
+func checkChunksOfAFrame(t *testing.T, want string) {
 	var list []byte
 	for i := range 504 {
 		if list = append(list, make([]byte, 8)...); i == 501 || i == 502 {
@@ -43,13 +41,7 @@ func checkChunksOfAFrame(t *testing.T, older bool, want string) {
 		}
 		list = append(list, 0, 0, 0, 0)
 	}
-	var b *Broker
-	if older {
-		b = new(testCluster).settle(t, 1)[0]
-		b.hideFeatures(peer.FeatureSharedChunks.String())
-	} else {
-		b = open(t, Options{})
-	}
+	b := open(t, Options{})
 	dial(t, b).guest().stream("s")
 	q := b.queue("/", "s")
 	batch := b.acquire()

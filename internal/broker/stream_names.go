@@ -108,7 +108,7 @@ func (b *Broker) watchNames() {
 // sweepNames forgets expired names until no bound is near, or none is left.
 func (b *Broker) sweepNames() {
 	replicas, used := b.streams.names.replicas()
-	if len(replicas) == 0 || !b.node.Allows(peer.FeatureForgetNames) {
+	if len(replicas) == 0 {
 		return
 	}
 	limit := quotaSource{b, quotaStreamNames}.Limit()

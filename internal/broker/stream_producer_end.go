@@ -120,7 +120,7 @@ func (b *Broker) awaitPredecessors(ctx context.Context, stream uint64, name stri
 	defer cancel()
 	var asking sync.WaitGroup
 	for n := range b.state.View().Nodes() {
-		if !n.Alive || n.Witness || n.ID == b.node.ID() || !b.node.Enabled(peer.FeatureAfter060) {
+		if !n.Alive || n.Witness || n.ID == b.node.ID() || b.node.Single() {
 			continue
 		}
 		asking.Go(func() {

@@ -5,7 +5,6 @@ import (
 	"math"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/streamread"
 	"amqpd/internal/message"
 	"amqpd/internal/message/amqp10"
@@ -389,19 +388,12 @@ func (s *streamScratch) addList(q *localQueue, list message.Entries, envelope []
 			s.writer.Split()
 			entries, most = 1, 2*most
 		}
-		alone := next.IsBatch() && !q.b.node.Allows(peer.FeatureSharedChunks)
-		if alone {
-			s.writer.Split()
-		}
 		if named {
 			last, known = next.Number, true
 			s.writer.SetSequence(s.name, last)
 		}
 		e.Data, e.Messages, e.Filter, e.Filtered = next.Data, next.Messages, next.Filter, next.Filtered
 		s.writer.Add(e)
-		if alone {
-			s.writer.Split()
-		}
 		added += next.Messages
 	}
 	return added, true

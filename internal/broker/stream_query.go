@@ -43,8 +43,8 @@ const (
 	queryJoin                           // likewise, for a member of the group Name, if Partition suits that group
 	queryNewGroup                       // likewise, and the group's offset is stored unless it has one
 	queryReset                          // likewise, and it becomes the offset of the group Name, unless that has members
-	queryForget                         // removes Names; it needs peer.FeatureForgetNames
-	queryForgetExpired                  // removes some expired names; likewise
+	queryForget                         // removes Names
+	queryForgetExpired                  // removes some expired names
 )
 
 // streamQuery is a request to serviceQuery.
