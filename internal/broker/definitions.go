@@ -190,9 +190,6 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		return followUp{}, err
 	}
 	for _, c := range defs.Flatten(c, nil) {
-		if err := b.tenants.Check(c); err != nil {
-			return followUp{}, err
-		}
 		if err := b.table.BeforeChange(c); err != nil {
 			return followUp{}, err
 		}

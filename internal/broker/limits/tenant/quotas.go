@@ -192,18 +192,3 @@ func (q *Quotas) Throttled() (list []Owner) {
 	}
 	return list
 }
-
-// Check refuses a command that sets a quota which some node of the cluster would ignore.
-func (q *Quotas) Check(c meta.Command) error {
-	var name string
-	switch c := c.(type) {
-	case meta.PutVhostLimit:
-		name = c.Limit.Name
-	case meta.PutUserLimit:
-		name = c.Limit.Name
-	}
-	if name != meta.MaxStoredBytes && name != meta.MaxPublishRate || q.node.Allows(peer.FeatureQuotas) {
-		return nil
-	}
-	return &meta.Error{Err: meta.ErrInvalid, Kind: "limit", Name: name, Why: "quotas need all nodes of the cluster to be upgraded"}
-}

@@ -125,7 +125,7 @@ func (q *Quotas) listOthers(view *meta.View) {
 		}
 	}
 	for n := range view.Nodes() {
-		if n.Alive && n.ID != q.node.ID() && q.others[n.ID] == nil && q.node.Enabled(peer.FeatureQuotas) {
+		if n.Alive && n.ID != q.node.ID() && q.others[n.ID] == nil && !q.node.Single() {
 			q.others[n.ID] = new(other)
 		}
 	}

@@ -40,7 +40,7 @@ type Report struct {
 	Vhosts         map[string]Vhost
 	Largest        []Holder                    // largest first
 	Files          map[string]map[string]int64 // bytes by node name and kind
-	Volumes        map[string]Volume           // by node name; nodes of 0.4.0 have none
+	Volumes        map[string]Volume           // by node name
 	ThrottledUsers []string                    // whose publishers wait for their max-publish-rate
 	Missing        []string                    // names of the nodes that have not answered
 }
@@ -85,7 +85,7 @@ func Gather(n *peer.Node, local Local, vhosts []string) Report {
 	for other := range n.View().Nodes() {
 		switch {
 		case n.Single() || other.ID == n.ID():
-		case !other.Alive || !n.Enabled(peer.FeatureQuotas):
+		case !other.Alive:
 			missing = append(missing, other.Name)
 		default:
 			asking.Go(func() {
