@@ -196,10 +196,6 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 		if err := b.useDelayQueues(c); err != nil {
 			return followUp{}, err
 		}
-		if _, long := c.(meta.BindLongKey); long && !b.hasSessions() {
-			return followUp{}, amqp.PreconditionFailed(amqp.MethodQueueBind, "a routing key of over 255 bytes needs all nodes of the cluster to be upgraded").
-				Because(amqp.CauseUnsupported)
-		}
 	}
 	c, err := b.complete(t.who, c)
 	if err != nil {

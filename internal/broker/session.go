@@ -8,7 +8,6 @@ import (
 	"amqpd/exchange"
 	"amqpd/internal/broker/declare/refuse"
 	"amqpd/internal/broker/limits/quota"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/sessions/clientid"
 	"amqpd/internal/broker/stats/undelivered"
 	"amqpd/internal/cluster/meta"
@@ -35,9 +34,6 @@ func (c *conn) Sessions() protocol.Sessions {
 	}
 	return c.named
 }
-
-// hasSessions reports whether every node knows client IDs, taps and long keys.
-func (b *Broker) hasSessions() bool { return b.node.Allows(peer.FeatureMQTT) }
 
 func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) {
 	v := n.c.vhost

@@ -17,9 +17,6 @@ func (n *namedClient) Claim() error {
 	if c.state != running || n.claim != nil {
 		return c.clientError(errors.New("the codec claims a client ID twice, or before the connection is open"))
 	}
-	if !c.b.hasSessions() {
-		return amqp.NotImplemented(0, "client IDs need all nodes of the cluster to be upgraded")
-	}
 	k, waits := c.b.clients.Claim(c.vhost.name, c.login.allowed.ClientID, c.closeTakenOver)
 	n.claim = k
 	err := c.holdFor(waits)

@@ -12,7 +12,6 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/broker/clients/wire"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/sessions/clientid"
 	"amqpd/internal/cluster"
 	"amqpd/internal/protocol"
@@ -119,23 +118,6 @@ func TestClientID_OneOfManySurvives(t *testing.T) {
 			return err == nil && len(connected) == 0
 		})
 	})
-}
-
-func TestClientID_NeedsTheFeature(t *testing.T) {
-	t.Parallel()
-	b := new(testCluster).settle(t, 1)[0]
-	withoutFeature(peer.FeatureMQTT, b)
-	d := dialIDClient(t, b, "d")
-	if err := receive(t, d.opened); err == nil || !strings.Contains(err.Error(), "upgraded") {
-		t.Errorf("claim: %v", err)
-	}
-	d.call(&amqp.QueueDeclare{Queue: "q"})
-	err := d.try(func(protocol.Sessions) error {
-		return d.ch.Do(&amqp.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: strings.Repeat("k", 256)})
-	})
-	if err == nil || !strings.Contains(err.Error(), "upgraded") {
-		t.Errorf("bind: %v", err)
-	}
 }
 
 func TestClientID_DuplicatesEndAfterAPartition(t *testing.T) {

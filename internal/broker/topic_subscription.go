@@ -8,7 +8,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/auth"
 	"amqpd/internal/broker/declare/refuse"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/sessions/topicsub"
 	"amqpd/internal/broker/stats/undelivered"
 	"amqpd/internal/cluster/meta"
@@ -59,7 +58,7 @@ type topicSubscriber struct {
 func (k topicSubscriber) define(alone bool) error {
 	c, b := k.ch.c, k.ch.c.b
 	r := topicsub.Request{TopicSubscription: k.s, Vhost: c.vhost.name, User: c.login.user.Name, Alone: alone}
-	r.Replicated = k.needsMirrors() && b.node.Enabled(peer.FeatureSharedReplicas)
+	r.Replicated = k.needsMirrors() && !b.node.Single()
 	b.definitions.Lock() // so that the queues in the view are running
 	view := b.state.View()
 	b.definitions.Unlock()

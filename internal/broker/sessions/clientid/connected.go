@@ -59,7 +59,7 @@ func (s *Registry) ForgetPlaces(isOpen func(vhost string) bool) {
 func (s *Registry) Connected(vhost string, ids []string) (_ map[string]bool, err error) {
 	clients := clientList{vhost, ids}
 	var others [][]string
-	if s.node.Enabled(peer.FeatureHoldings) {
+	if !s.node.Single() {
 		others, err = peer.AskOthers[[]string](s.node, serviceConnected, connectedTimeout, clients)
 	}
 	connected := map[string]bool{}

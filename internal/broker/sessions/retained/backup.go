@@ -45,7 +45,7 @@ type Part struct {
 
 // HeldElsewhere reports whether this node is a witness, and another has entries that a backup would lack.
 func (x *Table) HeldElsewhere() bool {
-	if !x.node.Witness() || !x.node.Enabled(peer.FeatureMQTT) {
+	if !x.node.Witness() || x.node.Single() {
 		return false
 	}
 	for n := range x.node.View().Nodes() {
@@ -152,8 +152,6 @@ func (x *Table) Parse(kind Kind, block []byte) (*Block, error) {
 		return nil, amqp.PreconditionFailed(0, "%v", err)
 	case x.node.Witness():
 		return nil, errWitness
-	case !x.node.Allows(peer.FeatureMQTT):
-		return nil, amqp.PreconditionFailed(0, "retained messages need all nodes to be upgraded").Because(amqp.CauseUnsupported)
 	default:
 		return &Block{kind, items}, nil
 	}

@@ -70,7 +70,7 @@ func (x *Table) noteShared() (seq uint64) {
 
 // updateRecord brings the node's record up to date.
 func (x *Table) updateRecord(ctx context.Context) error {
-	if !x.node.Enabled(peer.FeatureHoldings) || x.entries.InDoubt() {
+	if x.node.Single() || x.entries.InDoubt() {
 		return nil
 	}
 	r := meta.TableRecord{Filled: len(x.entries.Scopes()) > 0, Stopped: x.node.Context().Err() != nil && x.node.HoldsLease()}
@@ -123,7 +123,7 @@ func (x *Table) recordSilence(node string) {
 	if errors.Is(err, syscall.ECONNREFUSED) {
 		return
 	}
-	for x.node.Context().Err() == nil && x.node.Enabled(peer.FeatureSilentTables) {
+	for x.node.Context().Err() == nil {
 		view := x.node.View()
 		n, member := view.Node(node)
 		r := view.TableOf(node)

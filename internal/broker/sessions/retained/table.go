@@ -237,9 +237,6 @@ func (x *Table) BeforeChange(c meta.Command) error {
 	if _, deletes := c.(meta.DeleteVhost); !deletes || x.node.View().CountsBirths() {
 		return nil
 	}
-	if !x.node.Allows(peer.FeatureMQTT) {
-		return nil
-	}
 	return x.host.Record(x.node.Context(), peer.CommitTimeout, meta.CountBirths())
 }
 

@@ -86,7 +86,7 @@ func Run(node *peer.Node, host Host, promotionWait time.Duration) {
 		}
 		before := r.disrupted
 		r.disrupted = r.node.LastDisruption()
-		if r.disrupted.After(before) || !r.node.Allows(peer.FeatureHoldings) { // a client may be connected unseen, or unable to connect
+		if r.disrupted.After(before) { // a client may be connected unseen, or unable to connect
 			r.restartClocks()
 			continue
 		}
