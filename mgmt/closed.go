@@ -1,9 +1,6 @@
 package mgmt
 
 import (
-	"errors"
-	"net/http"
-	"strings"
 	"time"
 
 	"amqpd/internal/api"
@@ -35,10 +32,6 @@ func putClosed(c *call) error {
 	}
 	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	err = c.s.broker.CloseToClients(c.r.Context(), c.actor(), reason)
-	if errors.Is(err, errors.ErrUnsupported) {
-		why := strings.TrimPrefix(err.Error(), errors.ErrUnsupported.Error()+": ")
-		return &apiError{http.StatusNotImplemented, "not_implemented", str(why)}
-	}
 	return c.done(backupError(err))
 }
 

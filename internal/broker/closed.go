@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -53,13 +52,9 @@ func closedError() *amqp.Error {
 
 // CloseToClients closes the cluster, or replaces the reason if it is closed already. It returns nil once every running
 // node has ended its clients and stopped its links. If that takes too long the error is an ErrUnavailable, and
-// the cluster stays closed. The error is an errors.ErrUnsupported while a node could go back to a release
-// that would ignore the state.
+// the cluster stays closed.
 func (b *Broker) CloseToClients(ctx context.Context, who Actor, reason string) error {
 	if err := b.node.CatchUp(); err != nil {
-		return err
-	}
-	if err := b.entrance.checkFeature(); err != nil {
 		return err
 	}
 	state := api.ParseClosure(b.state.View().ClosedRecord())
@@ -96,16 +91,6 @@ func (b *Broker) ReopenToClients(ctx context.Context, who Actor) error {
 type entrance struct {
 	b        *Broker
 	requests atomic.Int64 // publishes, gets and decisions of agents that are in progress
-}
-
-// checkFeature returns why the cluster cannot be closed yet, or nil.
-func (e *entrance) checkFeature() error {
-	node := e.b.node
-	if node.Allows(peer.FeatureClosing) {
-		return nil
-	}
-	return fmt.Errorf("%w: the cluster cannot be closed while nodes have an earlier release, which would go on serving clients: upgrade or remove %s",
-		errors.ErrUnsupported, strings.Join(node.Lacking(peer.FeatureClosing), ", "))
 }
 
 // begin admits a request of an agent that lets messages in or out. Unless it fails, the caller must call end.

@@ -8,7 +8,6 @@ import (
 
 	"amqpd/internal/broker/declare/defs"
 	"amqpd/internal/broker/declare/match"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/policy"
 )
@@ -176,6 +175,6 @@ func (b *Broker) compiledPolicies(vhost string) *match.Policies {
 func (b *Broker) withPolicies(c meta.Command) meta.Command {
 	o := b.options.Load()
 	spread := o.SpreadLeaders && !b.node.Single()
-	replicas := o.QuorumReplicas * oneIf(b.node.Enabled(peer.FeatureDefaultReplicas))
+	replicas := o.QuorumReplicas * oneIf(!b.node.Single())
 	return match.Attach(meta.WithDefaultReplicas(c, replicas, b.classicReplicas()), b.state.View(), b.Generation(), spread, b.compiledPolicies)
 }
