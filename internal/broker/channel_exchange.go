@@ -81,10 +81,6 @@ func (ch *channel) newExchange(x exchange.Exchange) error {
 	if err := exchange.Validate(x, c.vhost.name); err != nil {
 		return c.b.typeError(err)
 	}
-	if t, _ := x.RoutesAs(); t.Name == exchange.FederationUpstream && !c.b.node.Allows(peer.FeatureLinks) {
-		// Some node would route nothing through it. After this error a downstream declares a fanout.
-		return c.b.typeError(exchange.UnknownType(exchange.FederationUpstream))
-	}
 	if e := c.b.typeRefusal(x); e != nil {
 		return e
 	}

@@ -123,7 +123,7 @@ func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
 }
 
 // BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
-// says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
+// says that an earlier restore had paused them.
 func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
 	return b.runner.BeginRestore(ctx, b.applyAs(who))
 }

@@ -64,11 +64,8 @@ func (w *wantedLink) pause(view *meta.View) error {
 }
 
 // BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
-// says that an earlier restore had paused them. It fails with errors.ErrUnsupported until all nodes are upgraded.
+// says that an earlier restore had paused them.
 func (r *Runner) BeginRestore(ctx context.Context, apply Apply) (unfinished bool, err error) {
-	if !r.node.Allows(peer.FeatureHoldings) {
-		return false, errors.ErrUnsupported
-	}
 	unfinished = r.node.View().Restoring()
 	if err := apply(meta.RecordRestoring(true)); err != nil {
 		return unfinished, err

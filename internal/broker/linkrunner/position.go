@@ -40,9 +40,6 @@ func (l *LinkRun) SavePosition(value json.RawMessage) error {
 
 // SetPositions stores positions by their names, as an archive has them.
 func (r *Runner) SetPositions(positions map[string]json.RawMessage) error {
-	if !r.node.Allows(peer.FeatureHoldings) {
-		return nil
-	}
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(positions)), peer.CommandsPerProposal) {
 		var c meta.Batch
 		for _, name := range names {

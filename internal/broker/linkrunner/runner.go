@@ -244,19 +244,16 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 		}
 	}
 	r.findOrphans(view)
-	allowed := r.node.Allows(peer.FeatureLinks)
-	if allowed {
-		for key, w := range r.wanted {
-			if r.runs[key] != nil {
-				continue
-			}
-			if record, here := r.placedHere(view, key, w); here && (record.Epoch == 0 || r.leased.Equal(now)) {
-				r.start(key, w, record, w.pause(view))
-			}
+	for key, w := range r.wanted {
+		if r.runs[key] != nil {
+			continue
+		}
+		if record, here := r.placedHere(view, key, w); here && (record.Epoch == 0 || r.leased.Equal(now)) {
+			r.start(key, w, record, w.pause(view))
 		}
 	}
 	r.steady = nil
-	if !r.node.Single() && allowed && r.leased.Equal(now) {
+	if !r.node.Single() && r.leased.Equal(now) {
 		if commands = r.settleOwners(view, now); len(commands) == 0 && r.allOwned(view) {
 			r.steady = view
 		}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"amqpd/internal/broker/parttest"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/policy"
 )
@@ -231,21 +230,6 @@ func TestLinks_RemovedLinkWaitsForTheLeaseToCleanUp(t *testing.T) {
 			t.Errorf("Gate returns %v", err)
 		}
 		nodes[1].Reconnect()
-	})
-}
-
-func TestLinks_WaitForAnUpgradedCluster(t *testing.T) {
-	withLinks(t, 1, func(t *testing.T, k *testLinks, nodes []*fakeHost) {
-		b := nodes[0]
-		b.Lack(new(peer.FeatureLinks))
-		k.apply(b, putTestLink("l", "1"))
-		time.Sleep(time.Minute) // the runner makes its passes
-		k.await(0, anyRun)
-		if links := b.runner.All(); links[0].Error == "" {
-			t.Fatalf("before the upgrade: links %v", links)
-		}
-		b.Lack(nil)
-		k.await(1, anyRun)
 	})
 }
 

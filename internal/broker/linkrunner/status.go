@@ -111,8 +111,6 @@ func (r *Runner) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 		s.Node = r.node.Name()
 	case owned && view.OwnerRuns(l):
 		s.Node = r.node.NameOf(l.Node)
-	case !r.node.Enabled(peer.FeatureLinks):
-		s.Error, s.ErrorAt = "links run only once all nodes of the cluster are upgraded", s.Since
 	case w.Pinned:
 		if n := queueLeader(view, w.Vhost, w.Queue); n != nil {
 			s.Node = n.Name
@@ -124,7 +122,7 @@ func (r *Runner) awaitedStatus(view *meta.View, key linkKey, w *wantedLink) Link
 // reportedLinks returns the links of all nodes that answer.
 func (r *Runner) reportedLinks(view *meta.View) []LinkStatus {
 	list := r.Local()
-	if r.node.Single() || !r.node.Enabled(peer.FeatureLinks) {
+	if r.node.Single() {
 		return list
 	}
 	var mu sync.Mutex
