@@ -23,14 +23,10 @@ func getBackup(c *call) error {
 	return w.send(func() error { return c.s.broker.BackupVhost(c.r.Context(), w, vhost, partial) })
 }
 
-// getState handles GET /api/backup/state. Until all nodes are upgraded it answers as the earlier release does.
+// getState handles GET /api/backup/state.
 func getState(c *call) error {
 	w := &archiveWriter{c: c}
-	err := w.send(func() error { return c.s.broker.ExportState(c.r.Context(), w) })
-	if errors.Is(err, errors.ErrUnsupported) {
-		return notFound()
-	}
-	return err
+	return w.send(func() error { return c.s.broker.ExportState(c.r.Context(), w) })
 }
 
 // send responds with the archive that write writes to w.
@@ -38,7 +34,7 @@ func (w *archiveWriter) send(write func() error) error {
 	c := w.c
 	if c.r.Method == http.MethodHead {
 		w.begin()
-		return backupError(c.s.broker.CheckBackups())
+		return nil
 	}
 	_ = c.control.SetReadDeadline(time.Time{}) // its expiry would cancel the request
 	began := time.Now()

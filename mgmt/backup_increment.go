@@ -3,7 +3,6 @@ package mgmt
 import (
 	"compress/gzip"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -46,12 +45,9 @@ func postIncrement(c *call) error {
 	}
 	plain := &countingWriter{to: compressed}
 	err = c.s.broker.WriteIncrement(c.r.Context(), plain, &request)
-	switch {
-	case plain.written > 0:
+	if plain.written > 0 {
 		_ = compressed.Close() // the standby notices an answer that is cut
 		return nil
-	case errors.Is(err, errors.ErrUnsupported):
-		return &apiError{http.StatusNotImplemented, "not_implemented", str("a standby needs amqpd 0.9.0 or later on all nodes")}
 	}
 	return backupError(err)
 }

@@ -30,7 +30,7 @@ var formatLists = []formatList{
 	directoryFormats,
 	{"kinds of store records", `^store/format\.go$`, `(?m)^\t(kind[A-Z]\w+)\s+(?:kind|//)`, 9},
 	{"files of the data directory", `^store/`, `\w+(?:Name|Dir) += "([^"]+)"`, 12},
-	{"services between nodes", `^(internal/(broker|cluster)|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 52},
+	{"services between nodes", `^(internal/(broker|cluster)|mgmt|mirror)/`, `\b[sS]ervice\w* += "([^"]+)"`, 51},
 	{"acks of forwarded messages", `^internal/broker/peers/forwardwire/ack\.go$`, `(?m)^\t(Ack\w+) +(?:= iota|//)`, 6},
 	{"encodings in their first version", `^(internal/(cluster|broker|protocol|stream|api/archive)|mirror)/`, `\b(\w+(?:Version|Format)) += 1\b`, 6},
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"amqpd/internal/api/archive"
@@ -26,26 +25,16 @@ func (b *Broker) BackupVhost(ctx context.Context, w io.Writer, vhost string, par
 	return b.backups.Write(ctx, w, backup.Options{Vhost: vhost, Partial: partial})
 }
 
-// WriteIncrement writes an archive with what a standby lacks. The request must have passed its Check. It fails with
-// errors.ErrUnsupported until all nodes are upgraded.
+// WriteIncrement writes an archive with what a standby lacks. The request must have passed its Check.
 func (b *Broker) WriteIncrement(ctx context.Context, w io.Writer, r *archive.Request) error {
-	if !b.node.Allows(peer.FeatureAfter080) {
-		return errors.ErrUnsupported
-	}
 	return b.backups.WriteIncrement(ctx, w, r)
 }
 
 // ExportState writes an archive for a migration. It has the state that no client can read: remembered keys, retained
-// messages, wills and sessions. It fails with errors.ErrUnsupported until all nodes are upgraded.
+// messages, wills and sessions.
 func (b *Broker) ExportState(ctx context.Context, w io.Writer) error {
-	if !b.node.Allows(peer.FeatureHoldings) {
-		return errors.ErrUnsupported
-	}
 	return b.backups.Write(ctx, w, backup.Options{Partial: true, StateOnly: true})
 }
-
-// CheckBackups returns an ErrUnavailable while a node is of a release that has no backups.
-func (b *Broker) CheckBackups() error { return b.backups.Check() }
 
 // backupHost implements backup.Host.
 type backupHost struct{ *Broker }

@@ -62,7 +62,6 @@ type attempt struct {
 	manifest   archive.Manifest
 	tableParts []retained.Part
 	request
-	isEarlier bool // a node is of release 0.8.0 or earlier, so all nodes use serviceEarlier
 }
 
 // member is the coordinator's connection to one node.
@@ -167,9 +166,6 @@ func (k *attempt) takeSnapshots(before *meta.View) error {
 	}
 	begin := func(n *member) error { return n.begin(&passed) }
 	steps := []func(*member) error{begin, (*member).step, (*member).step, k.reopenGate}
-	if k.isEarlier {
-		steps = steps[1:]
-	}
 	for _, step := range steps {
 		if err := k.each(step); err != nil {
 			return err
@@ -343,18 +339,14 @@ func (k *attempt) each(f func(*member) error) (first error) {
 
 // connect starts a node's side of the backup, and waits for its first report.
 func (k *attempt) connect(n *member) (err error) {
-	service, serve := serviceBackup, k.serveBackup
-	if k.isEarlier {
-		service, serve = serviceEarlier, k.serveEarlier
-	}
 	if n.id == k.node.ID() {
 		var theirs net.Conn
 		n.conn, theirs = net.Pipe()
-		go k.node.Track(serve)(cluster.Peer{}, theirs)
+		go k.node.Track(k.serveBackup)(cluster.Peer{}, theirs)
 	} else {
 		ctx, cancel := context.WithTimeout(k.ctx, stepTimeout)
 		defer cancel()
-		if n.conn, err = k.node.Dial(ctx, n.id, service); err != nil {
+		if n.conn, err = k.node.Dial(ctx, n.id, serviceBackup); err != nil {
 			return err
 		}
 	}
@@ -377,9 +369,9 @@ func (n *member) begin(r *request) error {
 
 // reopenGate orders the last step, in which the node first says whether its gate has held.
 func (k *attempt) reopenGate(n *member) error {
-	r := stepReport{GateHeld: k.isEarlier} // there a gate stays closed until this order
+	var r stepReport
 	err := n.order(!k.StateOnly)
-	if err == nil && !k.isEarlier {
+	if err == nil {
 		err = n.receive(&r, stepTimeout)
 	}
 	n.gateHeld = r.GateHeld

@@ -17,8 +17,7 @@ import (
 // standby keeps its last copy of a queue that is left out, and the next round follows soon.
 const incrementWait = 3 * time.Second
 
-// WriteIncrement writes an archive with what a standby lacks. The request must have been checked, and all nodes must
-// have peer.FeatureAfter080.
+// WriteIncrement writes an archive with what a standby lacks. The request must have been checked.
 func (b *Service) WriteIncrement(ctx context.Context, w io.Writer, r *archive.Request) error {
 	return b.write(ctx, w, Options{Partial: true, Increment: r}, incrementWait)
 }

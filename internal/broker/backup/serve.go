@@ -27,10 +27,6 @@ import (
 // When the connection ends, the gate opens and the snapshots are released.
 const serviceBackup = "snapshots"
 
-// serviceEarlier is the same service as the releases up to 0.8.0 have it. It begins with step 1, without a request, and its
-// gate stays closed until step 4.
-const serviceEarlier = "backup"
-
 // request is what the coordinator asks of every node.
 type request struct {
 	Options
@@ -68,7 +64,6 @@ type stepReport struct {
 type server struct {
 	*Service
 	request
-	isEarlier bool              // the connection is to serviceEarlier
 	begun     map[Queue]*taking // the snapshots that have not been ended
 	ended     []*queue.Snapshot
 	deadline  time.Time // for the messages of an increment
@@ -80,10 +75,6 @@ type server struct {
 }
 
 func (b *Service) serveBackup(_ cluster.Peer, conn net.Conn) { (&server{Service: b}).serve(conn) }
-
-func (b *Service) serveEarlier(_ cluster.Peer, conn net.Conn) {
-	(&server{Service: b, isEarlier: true}).serve(conn)
-}
 
 func (s *server) serve(conn net.Conn) {
 	defer conn.Close()
@@ -114,29 +105,23 @@ func (s *server) serve(conn net.Conn) {
 
 // prepare runs the first three steps, and returns when the gate is open again.
 func (s *server) prepare() error {
-	if !s.isEarlier {
-		if err := s.report(&stepReport{Run: s.run}, receiveTimeout); err != nil {
-			return err
-		}
-		if err := s.in.Decode(&s.request); err != nil {
-			return err
-		}
+	if err := s.report(&stepReport{Run: s.run}, receiveTimeout); err != nil {
+		return err
+	}
+	if err := s.in.Decode(&s.request); err != nil {
+		return err
 	}
 	if err := s.node.CatchUp(); err != nil {
 		return err
 	}
-	if s.isEarlier { // that coordinator gives this step only seconds, whatever the backlog
-		s.begun = map[Queue]*taking{}
-	} else {
-		s.beginSnapshots()
-	}
+	s.beginSnapshots()
 	if err := s.endStep(nil, receiveTimeout); err != nil {
 		return err
 	}
 	gate := stopMoves(s.node.Context(), s.host, s.Limited)
 	err := s.endSnapshotsTogether(gate)
 	held := gate.end()
-	if err != nil || s.isEarlier {
+	if err != nil {
 		return err
 	}
 	return s.report(&stepReport{GateHeld: held}, stepTimeout)

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"io"
-	"strings"
 	"time"
 
 	"amqpd/internal/api/archive"
@@ -55,7 +54,6 @@ func New(node *peer.Node, host Host, s *store.Store, table Table) *Service {
 // Serve offers the service to the other nodes.
 func (b *Service) Serve() {
 	b.node.Handle(serviceBackup, b.serveBackup)
-	b.node.Handle(serviceEarlier, b.serveEarlier)
 }
 
 // Options says what an archive has.
@@ -78,17 +76,14 @@ func (o *Options) limitsGate(sinceFirstAttempt time.Duration) bool {
 // Write writes an archive. If messages are on a node that is down, it fails with peer.ErrUnavailable before it writes
 // anything, unless the archive may be partial.
 func (b *Service) Write(ctx context.Context, w io.Writer, o Options) error {
-	if err := b.Check(); err != nil {
-		return err
-	}
 	return b.write(ctx, w, o, failoverWait)
 }
 
 // write repeats the attempt to take the snapshots for at most the given time, and then writes the archive.
 func (b *Service) write(ctx context.Context, w io.Writer, o Options, wait time.Duration) error {
 	for began := time.Now(); ; {
-		k := &attempt{Service: b, request: request{Options: o}, isEarlier: !b.node.Allows(peer.FeatureAfter080)}
-		k.Limited = !k.isEarlier && o.limitsGate(time.Since(began))
+		k := &attempt{Service: b, request: request{Options: o}}
+		k.Limited = o.limitsGate(time.Since(began))
 		k.ctx, k.close = context.WithCancel(ctx)
 		retry, err := k.prepare()
 		retry = retry && (time.Since(began) < wait || (k.Limited && errors.Is(err, errMoved))) // until an attempt had no limit
@@ -107,13 +102,4 @@ func (b *Service) write(ctx context.Context, w io.Writer, o Options, wait time.D
 			return ctx.Err()
 		}
 	}
-}
-
-// Check returns a peer.ErrUnavailable while a node is of a release that has no backups.
-func (b *Service) Check() error {
-	if b.node.Allows(peer.FeatureBackup) {
-		return nil
-	}
-	old := b.node.Lacking(peer.FeatureBackup)
-	return peer.Unavailable("backup and restore need all nodes to be upgraded; not yet upgraded: " + strings.Join(old, ", "))
 }
