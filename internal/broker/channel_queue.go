@@ -11,7 +11,6 @@ import (
 	"amqpd/internal/broker/declare/defs"
 	"amqpd/internal/broker/declare/refuse"
 	"amqpd/internal/broker/limits/quota"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/sessions/topicsub"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/policy"
@@ -398,14 +397,10 @@ func (ch *channel) deleteHere(q *localQueue, m *amqp.QueueDelete) error {
 
 // deleteIf is Broker.deleteQueue for a client. It calls deleted, which may be nil, once the queue's dead letters are routed.
 func (ch *channel) deleteIf(q *localQueue, c condition, deleted func(ready int)) (err error) {
-	switch { // the outcome depends on whether the dead letters leave
-	case c.ifEmpty:
-		err = ch.c.awaitCount(q)
-	case !q.b.node.Allows(peer.FeatureQueueEnds):
-		err = ch.c.awaitLetters(q)
-	}
-	if err != nil {
-		return err
+	if c.ifEmpty { // the outcome depends on whether the dead letters leave
+		if err := ch.c.awaitCount(q); err != nil {
+			return err
+		}
 	}
 	ch.c.waitApart(func(t *batch) {
 		var unrouted error

@@ -4,7 +4,6 @@ import (
 	"cmp"
 
 	"amqpd/internal/broker/declare/match"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/stats/undelivered"
 	"amqpd/internal/broker/timer"
 	"amqpd/internal/cluster/meta"
@@ -17,15 +16,15 @@ import (
 // Two arguments of a queue's definition say what is known of them:
 //
 //   - A bound (meta.Queue.OwedBefore) says that the messages of a retired queue below it are dead letters. Bounds are written
-//     only in those cases, and while a node of 0.6.0 may come to lead the queue.
+//     only in those cases.
 //   - A mark (meta.OwedTo) names their exchange, for a queue that has lost it. Marks are only read and removed.
 
 // noUnnoted is the bound of a retired queue whose dead letters all have notes. No entry is below it.
 const noUnnoted = 1
 
-// mayLackNotes reports whether an earlier or a later leader of the queue may be one that knows no letter notes.
+// mayLackNotes reports whether the queue has a mark, which shows that it was stored by a leader that wrote no letter notes.
 func (r *queueRef) mayLackNotes() bool {
-	return !r.vhost.b.node.Allows(peer.FeatureLetterNotes) || r.def.Load().OwedTo().Set
+	return r.def.Load().OwedTo().Set
 }
 
 // unnotedBefore returns the sequence number below which ready messages count as dead letters, if the queue ends for the given
@@ -39,7 +38,7 @@ func (q *localQueue) unnotedBefore(why undelivered.Cause) uint64 {
 	switch {
 	case q.endReason == undelivered.Retired: // an earlier leader or a restore has retired it
 		return cmp.Or(bound, delivered)
-	case why != 0 && q.mayLackNotes() && q.b.node.Allows(peer.FeatureQueueEnds):
+	case why != 0 && q.mayLackNotes():
 		return delivered
 	}
 	return 0

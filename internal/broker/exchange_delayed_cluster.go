@@ -39,7 +39,7 @@ func (b *Broker) useDelayQueues(c meta.Command) error {
 	}
 	view := b.state.View()
 	switch {
-	case put.Exchange.AutoDelete && !view.UsesQueueEnds() && b.node.Enabled(peer.FeatureQueueEnds): // see deferAutoDeletes
+	case put.Exchange.AutoDelete && !view.UsesQueueEnds(): // see deferAutoDeletes
 		return b.Apply(meta.Batch{Commands: []meta.Command{meta.AddDelayQueues{}, meta.EndQueues{}}})
 	case !view.UsesDelayQueues():
 		return b.Apply(meta.AddDelayQueues{})

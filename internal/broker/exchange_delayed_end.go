@@ -3,7 +3,6 @@ package broker
 import (
 	"slices"
 
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/stats/undelivered"
 	"amqpd/internal/broker/timer"
 	"amqpd/internal/cluster/meta"
@@ -58,14 +57,14 @@ func (d *delayedExchange) isOnlyIn(q *localQueue) bool {
 	return true
 }
 
-// deferAutoDeletes switches meta.View.DefersAutoDelete on, if an exchange needs that and all nodes can.
+// deferAutoDeletes switches meta.View.DefersAutoDelete on, if an exchange needs that.
 func (u *clusterMonitor) deferAutoDeletes() {
 	view := u.b.state.View()
 	needs := func(d *delayedExchange) bool {
 		x, exists := view.Exchange(d.own.vhost.name, d.name)
 		return exists && x.AutoDelete
 	}
-	if !view.UsesQueueEnds() && u.b.node.Enabled(peer.FeatureQueueEnds) && slices.ContainsFunc(u.b.delayedExchanges(), needs) {
+	if !view.UsesQueueEnds() && slices.ContainsFunc(u.b.delayedExchanges(), needs) {
 		u.b.maintain(meta.EndQueues{})
 	}
 }

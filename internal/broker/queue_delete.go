@@ -97,7 +97,7 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 		return end, err
 	}
 	end = meta.QueueEnd{Queue: q.id, Epoch: q.ownEpoch(), Retire: q.owes(now, c.reason)}
-	if end.Retire && (q.retired || q.delays != nil || !q.b.node.Allows(peer.FeatureQueueEnds)) {
+	if end.Retire && (q.retired || q.delays != nil) {
 		return end, errOwes
 	}
 	if end.Retire {
@@ -118,7 +118,7 @@ func (q *localQueue) beginDelete(c condition, now int64) (end meta.QueueEnd, err
 func (q *localQueue) outlastsDelete(now int64) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return !q.gone && q.owes(now, 0) && !q.discardsLetters(now) && q.b.node.Allows(peer.FeatureQueueEnds)
+	return !q.gone && q.owes(now, 0) && !q.discardsLetters(now)
 }
 
 // discardsLetters reports whether the queue has only dead letters that an unconditional delete discards. Those are at-least-once
@@ -207,11 +207,7 @@ func (d *deletion) awaitNotes(t *batch) {
 }
 
 func (d *deletion) propose(t *batch) (followUp, error) {
-	command, err := t.b.node.EndCommand(d.command)
-	if err != nil {
-		return followUp{}, err
-	}
-	return t.b.propose(t, command, nil)
+	return t.b.propose(t, d.command, nil)
 }
 
 // leaveUndecided keeps the barriers of a deletion that may still commit, and makes declares wait for it even if it has no
@@ -382,9 +378,6 @@ func (t *batch) tryToDelete(ids []uint64, c condition) {
 // after a failover.
 func (r *queueRef) endCommand(why undelivered.Cause) meta.Command {
 	b := r.vhost.b
-	if !b.node.Allows(peer.FeatureQueueEnds) {
-		return meta.DeleteQueue{Vhost: r.vhost.name, Name: r.name, ID: r.id}
-	}
 	end := meta.QueueEnd{Queue: r.id, Retire: r.mayOwe()}
 	if end.Retire && !r.mayLackNotes() {
 		end.OwedBefore = noUnnoted

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/meta"
 )
@@ -16,14 +15,11 @@ import (
 // A leader that has not heard of its failover cannot delete the queue on any condition.
 func TestConditionalDelete_OfADeposedLeader(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]condition{"if-empty": {ifEmpty: true}, "if-unused": {ifUnused: true}, "expiry": {idle: true}, "mixed": {ifEmpty: true}} {
+	for name, c := range map[string]condition{"if-empty": {ifEmpty: true}, "if-unused": {ifUnused: true}, "expiry": {idle: true}} {
 		t.Run(name, func(t *testing.T) {
 			w := new(testCluster)
 			nodes := w.settle(t, 3)
 			old := nodes[0]
-			if name == "mixed" {
-				old.hideFeatures(peer.FeatureQueueEnds.String())
-			}
 			mirrorAll(t, old)
 			k := dial(t, old).guest()
 			k.durable(1, "q", amqp.Table{{Key: "x-expires", Value: amqp.Long(3_600_000)}})

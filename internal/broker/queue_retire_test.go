@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 )
 
 var lettersToWork = amqp.Table{
@@ -88,7 +87,7 @@ func TestRetire_OnOneNode(t *testing.T) {
 // Dead letters reach a target whose node was down, however their queue has ended meanwhile.
 func TestRetire_WhileTheTargetIsDown(t *testing.T) {
 	t.Parallel()
-	for _, how := range []string{"auto-delete", "exclusive", "delete", "failover", "snapshot", "mixed"} {
+	for _, how := range []string{"auto-delete", "exclusive", "delete", "failover", "snapshot"} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
 			w := new(testCluster)
@@ -113,13 +112,11 @@ func TestRetire_WhileTheTargetIsDown(t *testing.T) {
 				call[amqp.QueueDeleteOk](other, 1, &amqp.QueueDelete{Queue: "source"})
 				other.bye()
 				want[amqp.BasicCancel](k, 1)
-			case "mixed":
-				b.hideFeatures(peer.FeatureQueueEnds.String())
 			case "snapshot":
 				w.leave(nodes[1])
 			}
 			k.bye()
-			eventually(t, "the name is free", func() bool { return how == "mixed" || b.vhost("/").queue("source") == nil })
+			eventually(t, "the name is free", func() bool { return b.vhost("/").queue("source") == nil })
 			if how == "snapshot" {
 				w.catchUp(t, nodes[1], b)
 			}

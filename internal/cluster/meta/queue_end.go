@@ -171,17 +171,6 @@ func (c EndQueues) valid(v *View) (ends []QueueEnd) {
 	return ends
 }
 
-// AsOf returns the closest command that releases without EndQueues know. It compares with v, so it misses a change between
-// v and its commit.
-func (c EndQueues) AsOf(v *View) (plain DeleteQueues) {
-	for _, end := range c.valid(v) {
-		if !end.Retire {
-			plain.IDs = append(plain.IDs, end.Queue)
-		}
-	}
-	return plain
-}
-
 // ParametersSum returns a checksum of what links are derived from: the parameters of all virtual hosts, and whether a
 // restore is running. It is never 0.
 func (v *View) ParametersSum() uint64 {

@@ -287,16 +287,11 @@ func (r *reaper) expireUnavailable() {
 				continue
 			}
 			end.Retire, end.Bindings = r.host.MayOwe(q.ID), view.BindingsSum(q.ID)
-			if !end.Retire || r.node.Allows(peer.FeatureQueueEnds) {
-				ends = append(ends, end)
-			}
+			ends = append(ends, end)
 		}
 	}
 	for some := range slices.Chunk(ends, peer.CommandsPerProposal) {
-		command, err := r.node.EndCommand(meta.EndQueues{Ends: some, Reason: undelivered.SessionEnded.String()})
-		if err == nil {
-			err = r.host.Apply(command)
-		}
+		err := r.host.Apply(meta.EndQueues{Ends: some, Reason: undelivered.SessionEnded.String()})
 		if err != nil {
 			return // the next round retries
 		}
