@@ -164,8 +164,8 @@ func TestCluster_CutOffNodeRoutesLater(t *testing.T) {
 			w := new(testCluster)
 			nodes := w.settle(t, 2)
 			other, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
-			withoutFeature(peer.FeatureDelayQueues, nodes...) // so that the message is on the node that is cut off
 			declareDelayed(other)
+			keepDelayedMessages(t, nodes[1]) // so that the message is on the node that is cut off
 			bind := func(queue string) {
 				other.durable(1, queue, nil)
 				for _, x := range []string{"amq.fanout", "later"} {

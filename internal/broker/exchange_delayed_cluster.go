@@ -16,7 +16,7 @@ import (
 )
 
 // In a cluster a delayed exchange has one shared delay queue, which is replicated. A node has messages in its
-// own delay queue only from before it joined, or from before all nodes had peer.FeatureDelayQueues. It hands them
+// own delay queue only from before it joined, or from a release without shared delay queues. It hands them
 // over as dead letters that keep their due time.
 //
 // A node is removed only while it is down and cannot be asked. Each node therefore records in the cluster's
@@ -31,10 +31,10 @@ const (
 )
 
 // useDelayQueues runs before c is proposed, so that a delayed exchange that c declares has replicas from the
-// start. A cluster without such exchanges is left able to return to an earlier release.
+// start.
 func (b *Broker) useDelayQueues(c meta.Command) error {
 	put, is := c.(meta.PutExchange)
-	if !is || put.Exchange.Type != exchange.DelayedMessage || !b.node.Enabled(peer.FeatureDelayQueues) {
+	if !is || put.Exchange.Type != exchange.DelayedMessage || b.node.Single() {
 		return nil
 	}
 	view := b.state.View()
@@ -50,7 +50,7 @@ func (b *Broker) useDelayQueues(c meta.Command) error {
 // addDelayQueues gives a shared delay queue to exchanges that predate them, or that lost theirs with a node.
 func (u *clusterMonitor) addDelayQueues() {
 	lacks := func(d *delayedExchange) bool { return d.shared.Load() == nil }
-	if u.b.node.Enabled(peer.FeatureDelayQueues) && slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
+	if slices.ContainsFunc(u.b.delayedExchanges(), lacks) {
 		u.b.maintain(meta.AddDelayQueues{})
 	}
 }
@@ -203,7 +203,7 @@ func (b *Broker) countDelayed(x exchangeName) int {
 
 // DelayedInCluster is like DelayedBy, but adds the messages on the other nodes that answer.
 func (b *Broker) DelayedInCluster(vhost, exchange string) (messages int, ok bool) {
-	if messages, _, ok = b.DelayedBy(vhost, exchange); !ok || !b.node.Enabled(peer.FeatureBackup) {
+	if messages, _, ok = b.DelayedBy(vhost, exchange); !ok || b.node.Single() {
 		return messages, ok
 	}
 	var elsewhere atomic.Int64

@@ -9,21 +9,32 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/policy"
 	"amqpd/store"
 )
 
-// Messages from before the upgrade of the last node keep their node from being removed, until they have moved to
+// keepDelayedMessages makes a node put the messages of the exchange "later" into its own delay queue, as it does before it
+// joins a cluster. The result ends that.
+func keepDelayedMessages(t *testing.T, b *Broker) (share func()) {
+	var d *delayedExchange
+	eventually(t, "the exchange has a shared delay queue", func() bool {
+		d = b.vhost("/").delayedExchange("later")
+		return d != nil && d.shared.Load() != nil
+	})
+	shared := d.shared.Swap(nil)
+	return func() { d.shared.Store(shared) }
+}
+
+// Messages in a node's own delay queue keep their node from being removed, until they have moved to
 // the shared delay queue with their due times.
 func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 3)
-	withoutFeature(peer.FeatureDelayQueues, nodes...)
 	b := nodes[2]
 	k := dial(t, b).guest()
 	later(k)
+	share := keepDelayedMessages(t, b)
 	k.confirms(1)
 	const n = batchMessages + 5
 	for i := range int64(n) {
@@ -43,9 +54,7 @@ func TestCluster_DelayedMessagesAreHandedOver(t *testing.T) {
 	if err := b.Forget(context.Background(), nodeActor, b.NodeName(), false); !errors.Is(err, meta.ErrInUse) {
 		t.Errorf("removing the node: %v", err)
 	}
-	for _, b := range nodes {
-		b.hideFeatures()
-	}
+	share()
 	eventually(t, "they have left", func() bool { return !b.state.View().HoldsDelayed(b.node.ID()) })
 	var after []int64
 	for _, b := range nodes {
