@@ -230,7 +230,7 @@ func (t *batch) write(q *localQueue, c *consumer, seq uint64) {
 		ch.counts[Redeliver]++
 	}
 	c.served, d.Consumer = true, c.Tag
-	if ch.c.origin.extended {
+	if ch.c.origin.relayed {
 		d.Envelope = t.withSeq(d.Envelope, seq)
 		if d.Failures > 0 && consume.IsLink(c.arguments) {
 			ch.c.writeMethod(ch.id, relaywire.Failures(uint16(d.Failures)))

@@ -83,7 +83,7 @@ func (k *Caller) update() {
 func sentBackAfterIsolation(h handler) handler {
 	return func(ch *channel, m amqp.Method) error {
 		c := ch.c
-		if !c.origin.extended {
+		if !c.origin.relayed {
 			return h(ch, m)
 		}
 		recently := max(time.Since(c.b.started)-lateAfter, ch.sentBack)

@@ -109,7 +109,7 @@ func (x *commit) settleRemote(rc *relayChannel) bool {
 	for _, g := range x.inputs {
 		if g.src.remote == rc {
 			rc.settle(g.ranges, g.how)
-			repeatable = repeatable && g.src.claimable && g.src.ref.hadReplicas.Load()
+			repeatable = repeatable && g.src.ref.hadReplicas.Load()
 		}
 	}
 	if briefly || rc.transactional {
@@ -122,7 +122,7 @@ func (x *commit) settleRemote(rc *relayChannel) bool {
 }
 
 // settleMoved repeats the settlements of queues that have moved during the commit, and reports whether their new leaders
-// have them on all replicas. On an extended relay it leaves that to the client's node.
+// have them on all replicas. On a relay it leaves that to the client's node.
 func (x *commit) settleMoved() bool {
 	c := x.c
 	if c.b.cluster == nil {
@@ -136,14 +136,14 @@ func (x *commit) settleMoved() bool {
 		}
 	}
 	c.out.Mu.Unlock()
-	if c.origin.extended {
+	if c.origin.relayed {
 		for q := range moved {
 			x.parts[0].ch.send(movedNotice(q))
 		}
 		return true
 	}
-	if len(moved) == 0 || c.origin.relayed {
-		return len(moved) == 0
+	if len(moved) == 0 {
+		return true
 	}
 	c.tasks.AsReader(c.strandMoved)
 	var waits []*stranded

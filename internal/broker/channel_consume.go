@@ -317,7 +317,7 @@ func (ch *channel) getOk(t *batch, q *localQueue, d queue.Delivery, noAck bool, 
 	if d.Redelivered {
 		ch.counts[Redeliver]++
 	}
-	if ch.c.origin.extended {
+	if ch.c.origin.relayed {
 		env = t.withSeq(env, d.Seq)
 	}
 	t.delivery = protocol.Delivery{

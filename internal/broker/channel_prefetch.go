@@ -93,7 +93,7 @@ func (ch *channel) shareLimit(local bool) {
 		nodes++
 	}
 	for rc := range ch.relayChannels() {
-		if nodes > 1 && rc.r.extended && !rc.share.metered {
+		if nodes > 1 && !rc.share.metered {
 			rc.share.metered = true
 			_, _ = rc.call(relaywire.Request{Kind: relaywire.RequestMeter}, false) // a lost relay delivers nothing more
 		}

@@ -158,7 +158,7 @@ func (ch *channel) declareReplyName(m *amqp.QueueDeclare, name string) (answered
 func (ch *channel) requesterOnPeer(name string) bool {
 	c := ch.c
 	n, remote := c.b.state.View().NodeNumbered(uint8(c.b.remoteRequester(name)))
-	if !remote || c.origin.extended {
+	if !remote || c.origin.relayed {
 		return false
 	}
 	r, err := c.relayAt(place{node: n.ID, led: true})

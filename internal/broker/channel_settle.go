@@ -167,7 +167,6 @@ type source struct {
 	subscribed bool // it is a consumer's, and not from basic.get
 	claimable  bool // this node claims the delivery from the queue's next leader
 	served     bool // guarded by out.Mu: the consumer has had a delivery
-	cancelled  bool // guarded by out.Mu: a relay that is not extended has cancelled the consumer
 	timedOut   bool // guarded by out.Mu: the queue has taken back its deliveries
 }
 
@@ -188,7 +187,7 @@ func (s *source) lost() bool {
 type outstanding struct {
 	tag      uint64
 	src      *source // nil once it is settled
-	seq      uint64  // the message's sequence number in its queue; 0 from a relay that is not extended
+	seq      uint64  // the message's sequence number in its queue
 	relayTag uint64  // the other node's delivery tag, if the queue is remote
 	// held means that an uncommitted transaction has settled it. The client cannot settle the tag
 	// again unless it rolls back (amqp-behaviour §6).

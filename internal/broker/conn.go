@@ -94,13 +94,11 @@ type connLife struct {
 
 // origin says where a connection's client is.
 type origin struct {
-	node        string       // name of the node that the client is connected to
-	relayed     bool         // that is another node; see relay.go
-	extended    bool         // the relay is an extended one; see package relaywire
-	takesCauses bool         // the relay understands relaywire.NoticeCause
-	peer        cluster.Peer // that node's process, if relayed
-	closed      bool         // that node has closed the relay, as opposed to having lost it
-	stops       bool         // that node has closed the relay because it shuts down
+	node    string       // name of the node that the client is connected to
+	relayed bool         // that is another node; see relay.go
+	peer    cluster.Peer // that node's process, if relayed
+	closed  bool         // that node has closed the relay, as opposed to having lost it
+	stops   bool         // that node has closed the relay because it shuts down
 }
 
 // flow holds a connection's back-pressure state.

@@ -129,15 +129,13 @@ func (ch *channel) giveBack(src *source, held []store.Range, taken []uint64, r *
 func (k *consumer) moved(t *batch) {
 	ending := k.retired.Swap(true)
 	switch c := k.ch.c; {
-	case c.origin.extended && ending: // it may be detached already
-	case c.origin.extended:
+	case c.origin.relayed && ending: // it may be detached already
+	case c.origin.relayed:
 		t.lock(&c.out)
 		if !k.ch.ended {
 			c.writeMethod(k.ch.id, movedNotice(k.queue.queueRef))
 		}
 		t.unlock()
-	case c.origin.relayed:
-		k.cancelled(t)
 	default:
 		c.followMovesSoon()
 	}

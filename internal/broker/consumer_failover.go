@@ -68,7 +68,7 @@ const rejoinPause = 50
 
 // stale reports whether the source's queue is no longer where the source has it. REQUIRES out.Mu.
 func (s *source) stale() bool {
-	if rc := s.remote; rc != nil && rc.r.extended {
+	if rc := s.remote; rc != nil {
 		_, moved := rc.moved[s.ref.id]
 		return moved || rc.isLost() || s.ref.home().node != rc.r.node
 	}
@@ -78,14 +78,14 @@ func (s *source) stale() bool {
 // detached reports whether a stale source can have no more deliveries. REQUIRES out.Mu.
 func (s *source) detached() bool {
 	if rc := s.remote; rc != nil {
-		return s.cancelled || rc.moved[s.ref.id] || rc.isLost()
+		return rc.moved[s.ref.id] || rc.isLost()
 	}
 	return s.queue != nil && s.queue.here() != s.queue
 }
 
 // followed reports whether this node reattaches the source after a move.
 func (s *source) followed() bool {
-	return s.claimable || s.remote != nil && s.subscribed || s.stranded != nil
+	return s.claimable || s.stranded != nil
 }
 
 // sources iterates over the sources that this node reattaches, some of them repeatedly. REQUIRES
@@ -372,15 +372,9 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 	if err != nil {
 		return
 	}
-	if rc.r.extended {
-		rc.prepare(rc.prefetch)
-	}
+	rc.prepare(rc.prefetch)
 	for _, p := range some {
 		ch.cancelIfAbandoned(p, claims[p])
-	}
-	if !rc.r.extended {
-		ch.resubscribe(some)
-		return
 	}
 	list := make([]*relaywire.Claim, len(some))
 	for i, p := range some {
@@ -401,22 +395,6 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 		if p.ended = p.result.Accepted; p.sub != nil && !p.result.Subscribed {
 			rc.forget(p.sub.consume.ConsumerTag)
 		}
-	}
-}
-
-// resubscribe starts consumers on a node that accepts no claims, because the relay was opened before
-// all nodes were upgraded. Their deliveries are lost.
-func (ch *channel) resubscribe(some []*stranded) {
-	for _, p := range some {
-		if p.next, p.ended = nil, true; p.sub == nil {
-			continue
-		}
-		sub := *p.sub
-		sub.consume.NoWait = true
-		err := ch.consumeRemote(p.ref, &sub)
-		e, _ := err.(*amqp.Error)
-		p.result.Subscribed = err == nil
-		p.ended = err == nil || e != nil && e.Code == amqp.CodeAccessRefused // an exclusive consumer, or no permission
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster/meta"
 )
 
@@ -64,13 +63,10 @@ func TestFailover_QuorumConsumerUnderALaterLimit(t *testing.T) {
 	k.bye()
 }
 
-// A consumer that the next leader refuses is cancelled. On a relay that is not extended, the refusal
-// closes the relay channel, and an old delivery tag must not settle the message that has the same tag on
-// the next one.
+// A consumer that the next leader refuses is cancelled. The channel's other consumer keeps its deliveries.
 func TestFailover_ConsumerIsRefused(t *testing.T) {
 	t.Parallel()
 	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(peer.FeatureReattach, nodes...)
 	mirrorAll(t, nodes[0])
 	k, there := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
 	k.durable(1, "moves", nil)
@@ -89,8 +85,8 @@ func TestFailover_ConsumerIsRefused(t *testing.T) {
 	if m := want[amqp.BasicCancel](k, 1); m.ConsumerTag != "moves" {
 		t.Errorf("%+v", m)
 	}
-	k.deliver(1)
 	k.send(1, &amqp.BasicAck{DeliveryTag: old.DeliveryTag})
+	k.deliver(1)
 	k.bye()
 	if d, _ := there.get(1, "stays", true); d.body != "not done" {
 		t.Errorf("got %q: a message that nobody acknowledged is gone", d.body)

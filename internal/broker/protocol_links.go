@@ -232,7 +232,7 @@ func (ch *channel) refuseOverRelay(err error) error {
 
 // relayCause tells the client's node the cause of the error that is about to close the channel.
 func (ch *channel) relayCause(e *amqp.Error) {
-	if ch.c.origin.takesCauses && e.Cause != "" {
+	if ch.c.origin.relayed && e.Cause != "" {
 		ch.send(relaywire.Notice{ID: relaywire.NoticeCause, Body: []byte(e.Cause)})
 	}
 }

@@ -115,7 +115,7 @@ func (b *Broker) checkAbandoned(t *batch) {
 func (s *autoDeletes) unwanted(b *Broker, queues []*localQueue) (rest []*localQueue) {
 	certain := !b.node.AnyNodeSilent() && b.node.Context().Err() == nil
 	wanted := map[uint64]bool{}
-	if certain && len(queues) > 0 && b.node.Enabled(peer.FeatureReattach) {
+	if certain && len(queues) > 0 && !b.node.Single() {
 		request := takeoverRequest{Node: b.node.ID()}
 		for _, q := range queues {
 			request.Queues = append(request.Queues, q.id)
@@ -228,7 +228,7 @@ func (q *localQueue) renew(t *batch) error {
 // become its leader. The result is closed when that is done, and is nil if there is nothing to tell.
 func (q *localQueue) shareConsumed() (sent <-chan struct{}) {
 	b := q.b
-	if !q.autoDelete || !(q.consumed.Load() || q.renewed.Load()) || !q.replicated.Load() || !b.node.Enabled(peer.FeatureReattach) {
+	if !q.autoDelete || !(q.consumed.Load() || q.renewed.Load()) || !q.replicated.Load() || b.node.Single() {
 		return nil
 	}
 	s := &b.autoDeletes

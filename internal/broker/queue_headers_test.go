@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/handling"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/policy"
@@ -197,26 +196,21 @@ func TestGetMessages_OnlyRejectingIsAFailure(t *testing.T) {
 	k.bye()
 }
 
-// Every form of relay tells basic.reject from basic.nack.
+// A relay tells basic.reject from basic.nack.
 func TestRelay_RejectIsAFailure(t *testing.T) {
 	t.Parallel()
-	for _, extended := range []bool{true, false} {
-		nodes := new(testCluster).settle(t, 2)
-		if !extended {
-			withoutFeature(peer.FeatureReattach, nodes...)
-		}
-		home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
-		home.durable(1, "q", fields("x-delayed-retry-min", hour, "x-delayed-retry-type", "failed"))
-		k.burst("q", interval(0, 3), keyed("n"))
-		for range 3 {
-			k.get(1, "q", false)
-		}
-		k.send(1, &amqp.BasicReject{DeliveryTag: 1, Requeue: true}, &amqp.BasicNack{DeliveryTag: 3, Multiple: true, Requeue: true})
-		k.wantDrained(interval(1, 3))
-		k.wantPurged(1)
-		k.bye()
-		home.bye()
+	nodes := new(testCluster).settle(t, 2)
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "q", fields("x-delayed-retry-min", hour, "x-delayed-retry-type", "failed"))
+	k.burst("q", interval(0, 3), keyed("n"))
+	for range 3 {
+		k.get(1, "q", false)
 	}
+	k.send(1, &amqp.BasicReject{DeliveryTag: 1, Requeue: true}, &amqp.BasicNack{DeliveryTag: 3, Multiple: true, Requeue: true})
+	k.wantDrained(interval(1, 3))
+	k.wantPurged(1)
+	k.bye()
+	home.bye()
 }
 
 func TestPrepared_RefusalsAreLoggedWithALimit(t *testing.T) {

@@ -65,7 +65,7 @@ func (q *localQueue) beginTakeover() {
 	b, s := q.b, &q.b.takeovers
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped || q.leader == nil || !b.node.Enabled(peer.FeatureReattach) {
+	if s.stopped || q.leader == nil || b.node.Single() {
 		return
 	}
 	q.tookOver = make(chan struct{})

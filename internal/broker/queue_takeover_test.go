@@ -353,31 +353,6 @@ func TestClaim_NumbersOfAnEarlierProcess(t *testing.T) {
 	}
 }
 
-// Until all nodes are upgraded, a consumer is subscribed again and its messages come again.
-func TestFailover_WithoutClaims(t *testing.T) {
-	t.Parallel()
-	for _, at := range []int{0, 2} {
-		t.Run(clientPlaces[at], func(t *testing.T) {
-			nodes := filledQueue(t, 1, nil)
-			withoutFeature(peer.FeatureReattach, nodes...)
-			k := dial(t, nodes[at]).guest()
-			k.consume(1, "q", false)
-			old := k.fresh("0")
-			handOver(t, nodes[0], nodes[1], "q")
-			d := k.deliver(1)
-			if !d.Redelivered {
-				t.Error("the message is not flagged")
-			}
-			k.send(1, &amqp.BasicAck{DeliveryTag: old.DeliveryTag})
-			k.nothingMore()
-			awaitCounts(t, nodes, 0, 1)
-			k.send(1, &amqp.BasicAck{DeliveryTag: d.DeliveryTag})
-			awaitCounts(t, nodes, 0, 0)
-			k.bye()
-		})
-	}
-}
-
 func TestRecentSettlements_AreBounded(t *testing.T) {
 	t.Parallel()
 	ch := &channel{}

@@ -40,7 +40,6 @@ type relay struct {
 	c        *conn
 	node     string // node ID
 	process  uint64 // that node's process, or an earlier one
-	extended bool   // see package relaywire
 	nc       net.Conn
 	own      bool           // nc is counted in ownRelays
 	in       wire.PeerInput // only the goroutine uses it
@@ -83,7 +82,7 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 		r.hangUp()
 		return other, nil
 	}
-	r.process, r.extended, r.wake = process, c.b.node.Enabled(peer.FeatureReattach), make(chan struct{}, 1)
+	r.process, r.wake = process, make(chan struct{}, 1)
 	r.out.InitPeer(r.nc)
 	r.out.Append(methodRoom, r.appendIntroduction)
 	r.out.Flush()
@@ -219,7 +218,7 @@ func (r *relay) continuesDeliveries(m *relaywire.Method) bool {
 	if r.receiving == nil || m.ID != amqp.MethodBasicDeliver || m.Channel != r.receiving.ch.id {
 		return false
 	}
-	tag, ok := m.ConsumerTag(r.seqSize())
+	tag, ok := m.ConsumerTag()
 	return ok && string(tag) == r.consumer.consume.ConsumerTag
 }
 

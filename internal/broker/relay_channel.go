@@ -13,7 +13,6 @@ import (
 	"amqpd/internal/broker/clients/task"
 	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/peers/relaywire"
-	"amqpd/internal/broker/queues/seqrange"
 	"amqpd/internal/protocol"
 	"amqpd/queue"
 	"amqpd/store"
@@ -41,9 +40,6 @@ type relayChannel struct {
 	// moved has the IDs of queues that have left the other node, with true once they are detached there.
 	// Guarded by out.Mu.
 	moved map[uint64]bool
-	// settled has the other node's tags that are settled. A relay that is not extended needs them for the flag multiple
-	// of basic.ack. Guarded by out.Mu.
-	settled seqrange.Set
 	// ended means that the other node has closed the channel. Its successor reuses the number and the
 	// tags, so nothing more may be sent for this one. Guarded by out.Mu.
 	ended bool
@@ -143,7 +139,7 @@ type relayReply struct {
 // If the node is down, the error is RabbitMQ's for that case.
 func (ch *channel) relayTo(id amqp.MethodID, q *queueRef) (*relayChannel, error) {
 	c := ch.c
-	if c.origin.extended { // the client's node finds the leader itself
+	if c.origin.relayed { // the client's node finds the leader itself
 		return nil, errNotLeader
 	}
 	at := q.home()
@@ -215,7 +211,7 @@ func (rc *relayChannel) isLost() bool { return rc.ended || rc.r.lost() }
 
 // newSource returns a source for deliveries from q on the other node.
 func (rc *relayChannel) newSource(q *queueRef, counted bool) *source {
-	return &source{ref: q, remote: rc, counted: counted, claimable: rc.r.extended}
+	return &source{ref: q, remote: rc, counted: counted, claimable: true}
 }
 
 // noteMoved records that the queue with the given ID has left the other node. REQUIRES out.Mu.
@@ -356,36 +352,11 @@ func (rc *relayChannel) prepare(prefetch uint16) {
 func (rc *relayChannel) settle(ranges []store.Range, how queue.Settlement) {
 	defer rc.flushWithBatch()
 	o := &rc.ch.c.out
-	if rc.r.extended {
-		o.Mu.Lock()
-		ended := rc.ended
-		o.Mu.Unlock()
-		if !ended {
-			rc.r.out.Append(methodRoom, func(b []byte) []byte { return relaywire.AppendSettle(b, rc.ch.id, ranges, how) })
-		}
-		return
-	}
-	for _, r := range ranges {
-		o.Mu.Lock()
-		multiple, ended := r.From == rc.settled.UpTo+1 && how != queue.Fail, rc.ended
-		rc.settled.Add(r)
-		o.Mu.Unlock()
-		if ended {
-			return
-		}
-		if multiple {
-			r.From = r.To
-		}
-		for tag := r.From; tag <= r.To; tag++ {
-			switch how {
-			case queue.Ack:
-				rc.send(&amqp.BasicAck{DeliveryTag: tag, Multiple: multiple})
-			case queue.Fail:
-				rc.send(&amqp.BasicReject{DeliveryTag: tag, Requeue: true})
-			default:
-				rc.send(&amqp.BasicNack{DeliveryTag: tag, Multiple: multiple, Requeue: how.Requeues()})
-			}
-		}
+	o.Mu.Lock()
+	ended := rc.ended
+	o.Mu.Unlock()
+	if !ended {
+		rc.r.out.Append(methodRoom, func(b []byte) []byte { return relaywire.AppendSettle(b, rc.ch.id, ranges, how) })
 	}
 }
 
@@ -460,7 +431,7 @@ var (
 // deliver passes a basic.deliver on to the client. It reads the arguments in place, because
 // amqp.BasicDeliver.Parse allocates. REQUIRES out.Mu.
 func (rc *relayChannel) deliver(m *relaywire.Method) error {
-	tag, ok := m.ConsumerTag(rc.r.seqSize())
+	tag, ok := m.ConsumerTag()
 	if !ok {
 		return peer.ErrBadReply
 	}
@@ -488,7 +459,7 @@ func (rc *relayChannel) deliverTo(k *remoteConsumer, m *relaywire.Method) {
 // getOk passes a basic.get-ok on to the client. REQUIRES out.Mu.
 func (rc *relayChannel) getOk(m *relaywire.Method) error {
 	countAt := len(m.Args) - 4
-	if countAt < relaywire.TagAndFlag+rc.r.seqSize() || rc.getSource == nil {
+	if countAt < relaywire.TagAndFlag+relaywire.SeqSize || rc.getSource == nil {
 		return peer.ErrBadReply
 	}
 	if !rc.ch.ended {
@@ -503,10 +474,8 @@ func (rc *relayChannel) getOk(m *relaywire.Method) error {
 // delivery's sequence number, or 0. REQUIRES out.Mu.
 func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAck bool, as [2]Counter) uint64 {
 	ch, d := rc.ch, &rc.r.delivery
-	theirs, seq := binary.BigEndian.Uint64(args), uint64(0)
-	if end := len(args) - rc.r.seqSize(); rc.r.extended {
-		args, seq = args[:end], binary.BigEndian.Uint64(args[end:])
-	}
+	end := len(args) - relaywire.SeqSize
+	theirs, seq := binary.BigEndian.Uint64(args), binary.BigEndian.Uint64(args[end:])
 	if src.served = true; !noAck {
 		ch.unacked.setTime(rc.r.readAt)
 		d.Tag = ch.unacked.push(src, seq, theirs)
@@ -515,9 +484,7 @@ func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAc
 	} else {
 		d.Tag = ch.unacked.tag()
 		ch.counts[as[1]]++
-		if !rc.r.extended {
-			rc.settled.Add(store.Range{From: theirs, To: theirs})
-		} else if seq != 0 && seq&relaywire.CopyMark == 0 { // 0 was never an entry of the queue
+		if seq != 0 && seq&relaywire.CopyMark == 0 { // 0 was never an entry of the queue
 			ch.forgetOld(rc.r.now)
 			ch.remember(src, seq, queue.Ack)
 		}
@@ -525,17 +492,9 @@ func (rc *relayChannel) pass(src *source, m *relaywire.Method, args []byte, noAc
 	if d.Redelivered = args[8]&1 != 0; d.Redelivered {
 		ch.counts[Redeliver]++
 	}
-	d.Envelope, d.Header, d.Body = args[relaywire.TagAndFlag:], m.Header, m.Body
+	d.Envelope, d.Header, d.Body = args[relaywire.TagAndFlag:end], m.Header, m.Body
 	ch.lendDelivery(d, rc.r.in.Block())
 	return seq
-}
-
-// seqSize returns the number of bytes that follow the envelope of a delivery.
-func (r *relay) seqSize() int {
-	if r.extended {
-		return relaywire.SeqSize
-	}
-	return 0
 }
 
 // echo passes a method without content on to the client. REQUIRES out.Mu.
@@ -551,8 +510,7 @@ func (rc *relayChannel) echo(m *relaywire.Method) error {
 	return nil
 }
 
-// cancelled handles basic.cancel from the other node, which means that the queue was deleted. On a
-// relay that is not extended, it may also have moved. REQUIRES out.Mu.
+// cancelled handles basic.cancel from the other node, which means that the queue was deleted. REQUIRES out.Mu.
 func (rc *relayChannel) cancelled(args []byte) error {
 	var m amqp.BasicCancel
 	if err := m.Parse(args); err != nil {
@@ -563,14 +521,6 @@ func (rc *relayChannel) cancelled(args []byte) error {
 		return nil
 	}
 	delete(rc.consumers, m.ConsumerTag)
-	if !rc.r.extended && k.ref.hadReplicas.Load() {
-		k.cancelled = true
-		ch.c.post(func() {
-			_ = ch.c.b.node.CatchUp()
-			ch.c.followMoves()
-		})
-		return nil
-	}
 	if k.deleted = true; ch.c.caps.cancelNotify {
 		ch.c.writeMethod(ch.id, &m)
 	}

@@ -21,7 +21,7 @@ func movedNotice(q *queueRef) relaywire.Notice {
 	return relaywire.Notice{ID: relaywire.NoticeMoved, Body: binary.BigEndian.AppendUint64(nil, q.id)}
 }
 
-// serveRequest handles a request on an extended relay.
+// serveRequest handles a request on a relay.
 func (c *conn) serveRequest(payload []byte) error {
 	if len(payload) < relaywire.RequestHead {
 		return protocol.ErrHangUp
@@ -83,7 +83,7 @@ func (ch *channel) settleTags(ranges []byte, how queue.Settlement) {
 	ch.settleGathered(how)
 }
 
-// withSeq returns an envelope for an extended relay. It is valid until the next call.
+// withSeq returns an envelope for a relay. It is valid until the next call.
 func (t *batch) withSeq(env []byte, seq uint64) []byte {
 	t.envelope = binary.BigEndian.AppendUint64(append(t.envelope[:0], env...), seq)
 	return t.envelope

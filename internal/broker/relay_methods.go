@@ -223,10 +223,10 @@ func (ch *channel) settleRemote(how queue.Settlement) {
 // just lost its leader, it waits up to relayTimeout for the next.
 //
 // A new leader serves no method until its takeover ends, which may take this client's own claims. So
-// the client reattaches first, and an extended relay is sent back to do so.
+// the client reattaches first, and a relay is sent back to do so.
 func (ch *channel) find(q *queueRef) *localQueue {
 	c := ch.c
-	if c.origin.extended {
+	if c.origin.relayed {
 		if q.here() == nil { // the other node may know that the queue has moved here
 			_ = c.catchUp()
 		}
@@ -239,9 +239,6 @@ func (ch *channel) find(q *queueRef) *localQueue {
 		if !c.pause() {
 			return nil
 		}
-	}
-	if q.here() == nil && c.origin.relayed {
-		_ = c.catchUp()
 	}
 	if c.remote.movesSeen != c.b.peers.moves.Load() || c.tasks.missedMoves {
 		c.followMoves()

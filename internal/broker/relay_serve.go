@@ -25,10 +25,10 @@ const (
 	introFrameMax  = "frame_max"
 	introOperator  = "operates"  // the client's node alone checks permissions: of an operator, or of a user from a login backend
 	introProtocol  = "protocol"  // absent means "amqp"
-	introExtended  = "extended"  // see package relaywire
-	introCauses    = "causes"    // asks for relaywire.NoticeCause
+	introExtended  = "extended"  // always true; release 0.9.0 reads it
+	introCauses    = "causes"    // likewise
 	introLink      = "link"      // see isLink
-	introUncounted = "uncounted" // see uncountedProperty; releases before 0.9.0 ignore it
+	introUncounted = "uncounted" // see uncountedProperty
 )
 
 // appendIntroduction encodes the introduction for the relay's client.
@@ -42,7 +42,7 @@ func (r *relay) appendIntroduction(b []byte) []byte {
 		{Key: introFrameMax, Value: amqp.Long(relaywire.FrameMax)},
 		{Key: introProtocol, Value: amqp.LongStr(c.protocol)},
 		{Key: introOperator, Value: amqp.Bool(c.login.operator || c.login.user.Outside.Decides())},
-		{Key: introExtended, Value: amqp.Bool(r.extended)},
+		{Key: introExtended, Value: amqp.Bool(true)},
 		{Key: introCauses, Value: amqp.Bool(true)},
 		{Key: introLink, Value: amqp.Bool(c.caps.link)},
 		{Key: introUncounted, Value: amqp.Bool(c.caps.uncounted)},
@@ -93,12 +93,14 @@ func (c *conn) decodeIntroduction(input []byte) (protocol.Progress, error) {
 }
 
 // adoptClient makes the connection act for the client that t introduces. It returns false if the
-// virtual host was deleted, which the client's own node is about to report.
+// virtual host was deleted, which the client's own node is about to report. It also does so for the plain
+// form of a relay, which a node of release 0.9.0 opens while a member is too old, and which would misread the deliveries.
 func (c *conn) adoptClient(t amqp.Table) bool {
 	text := func(key string) string { v, _ := t.Get(key); s, _ := v.Str(); return s }
 	number := func(key string) int64 { v, _ := t.Get(key); n, _ := v.Int(); return n }
 	v := c.b.vhost(text(introVhost))
-	if v == nil {
+	extended, _ := t.Get(introExtended)
+	if v == nil || extended != amqp.Bool(true) {
 		return false
 	}
 	operates, _ := t.Get(introOperator)
@@ -108,9 +110,6 @@ func (c *conn) adoptClient(t amqp.Table) bool {
 		c.login.user, _ = defs.Directory{State: c.b.state}.User(text(introUser))
 	}
 	c.name, c.protocol = text(introName), cmp.Or(text(introProtocol), c.protocol)
-	extended, _ := t.Get(introExtended)
-	c.origin.extended, _ = extended.Bool()
-	_, c.origin.takesCauses = t.Get(introCauses)
 	link, _ := t.Get(introLink)
 	uncounted, _ := t.Get(introUncounted)
 	c.caps = capabilities{cancelNotify: true, link: link == amqp.Bool(true), uncounted: uncounted == amqp.Bool(true)}
@@ -156,11 +155,7 @@ func (r *relay) orderAfterPublishes() {
 	}
 	r.behind = number
 	r.out.Append(methodRoom, func(b []byte) []byte {
-		if r.extended {
-			return relaywire.Request{Kind: relaywire.RequestOrder, Body: binary.BigEndian.AppendUint64(nil, number)}.Append(b, 0)
-		}
-		b = binary.BigEndian.AppendUint64(amqp.AppendFrameHeader(b, amqp.FrameBody, 0, 8), number)
-		return append(b, amqp.FrameEnd)
+		return relaywire.Request{Kind: relaywire.RequestOrder, Body: binary.BigEndian.AppendUint64(nil, number)}.Append(b, 0)
 	})
 }
 
@@ -174,12 +169,9 @@ func (f *forwarder) isAcked(number uint64) bool {
 // relayed implements amqp091.Relay for a connection that serves a relay.
 type relayed struct{ c *conn }
 
-// Control handles a request. On a relay that is not extended, only orderAfterPublishes sends one.
+// Control handles a request.
 func (r relayed) Control(payload []byte) error {
-	if r.c.origin.extended {
-		return r.c.serveRequest(payload)
-	}
-	return r.c.awaitArrival(payload)
+	return r.c.serveRequest(payload)
 }
 
 // awaitArrival waits for the forwarded message whose number orderAfterPublishes has sent.

@@ -5,37 +5,8 @@ import (
 	"testing"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster"
 )
-
-// Deliveries with automatic acknowledgement count as settled.
-func TestCluster_RelayOfBothSorts(t *testing.T) {
-	t.Parallel()
-	nodes := new(testCluster).settle(t, 2)
-	withoutFeature(peer.FeatureReattach, nodes...)
-	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
-	home.durable(1, "quick", nil)
-	home.durable(1, "slow", nil)
-	k.consume(1, "quick", true)
-	k.consume(1, "slow", false)
-	for range 100 {
-		home.publish(1, "", "quick", nil, "m")
-		k.deliver(1)
-		home.publish(1, "", "slow", nil, "m")
-		k.send(1, &amqp.BasicAck{DeliveryTag: k.deliver(1).DeliveryTag})
-	}
-	call[amqp.BasicQosOk](k, 1, &amqp.BasicQos{})
-	nodes[1].peers.relays.mu.Lock()
-	defer nodes[1].peers.relays.mu.Unlock()
-	for r := range nodes[1].peers.relays.to[nodes[0].node.ID()] {
-		r.c.out.Mu.Lock()
-		defer r.c.out.Mu.Unlock()
-		if rc := r.channels[1]; rc.settled.UpTo != 200 || len(rc.settled.Early) != 0 {
-			t.Errorf("settled up to %d, and %d ranges behind that", rc.settled.UpTo, len(rc.settled.Early))
-		}
-	}
-}
 
 // A cluster without a majority refuses to delete a queue, also through a relay.
 func TestRelay_DeletionWithoutAMajority(t *testing.T) {

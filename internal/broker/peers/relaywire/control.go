@@ -9,7 +9,7 @@ import (
 	"amqpd/store"
 )
 
-// RequestKind identifies a request on an extended relay. The comments describe the body.
+// RequestKind identifies a request on a relay. The comments describe the body.
 type RequestKind uint8
 
 // The requests. The names in the comments are those of package broker.
@@ -27,7 +27,7 @@ const (
 	RequestAnnotate // delivery tag uint64, table: see channel.annotate
 )
 
-// The notices on an extended relay.
+// The notices on a relay.
 const (
 	NoticeReply     amqp.MethodID = 0xfff0<<16 + iota // the reply to a request
 	NoticeMoved                                       // uint64: this node no longer leads the queue with that ID
@@ -37,7 +37,7 @@ const (
 	NoticeFailures                                    // varint: protocol.Delivery.Failures of the delivery that follows, if it is for a link and not 0
 	NoticeRefused                                     // JSON: replaces the reply to a method whose error leaves the channel open
 	NoticeConsumer                                    // a protocol.ConsumerEvent, consumer tag
-	NoticeCause                                       // the amqp.Cause of the channel.close that follows; only for a relay that has asked for causes
+	NoticeCause                                       // the amqp.Cause of the channel.close that follows
 )
 
 // SeqSize is the size of a sequence number in a delivery, in bytes.

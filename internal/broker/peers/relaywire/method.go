@@ -67,9 +67,8 @@ func frameAt(b []byte, at int, want byte) (payload []byte, end int, err error) {
 }
 
 // ConsumerTag returns the consumer tag of a basic.deliver. ok is false if the arguments are too short.
-// trailer is the number of bytes after the envelope.
-func (m *Method) ConsumerTag(trailer int) (tag []byte, ok bool) {
-	if len(m.Args) == 0 || len(m.Args) < 1+int(m.Args[0])+TagAndFlag+trailer {
+func (m *Method) ConsumerTag() (tag []byte, ok bool) {
+	if len(m.Args) == 0 || len(m.Args) < 1+int(m.Args[0])+TagAndFlag+SeqSize {
 		return nil, false
 	}
 	return m.Args[1 : 1+int(m.Args[0])], true

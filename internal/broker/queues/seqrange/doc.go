@@ -1,2 +1,2 @@
-// Package seqrange edits lists of ranges of sequence numbers or delivery tags. A range includes both of its ends.
+// Package seqrange works with lists of ranges of sequence numbers or delivery tags.
 package seqrange

@@ -1,25 +1,22 @@
 package seqrange
 
 import (
+	"slices"
 	"testing"
 
-	"amqpd/internal/plumbing/testseed"
 	"amqpd/store"
 )
 
-// One number that comes late or never does not make the set remember every later one.
-func TestSet(t *testing.T) {
-	t.Parallel()
-	var s Set
-	order := testseed.New().Perm(1000)
-	for _, i := range order {
-		s.Add(store.Range{From: uint64(2*i + 2), To: uint64(2*i + 3)})
+func TestRanges_JoinTheirNeighbours(t *testing.T) {
+	var list []store.Range
+	for _, seq := range []uint64{7, 8, 1, 2, 3, 6} {
+		list = Append(list, seq)
 	}
-	if len(s.Early) != 1 || s.UpTo != 0 {
-		t.Errorf("%d ranges, complete up to %d", len(s.Early), s.UpTo)
+	if len(list) != 3 || Count(list) != 6 {
+		t.Errorf("%v has %d numbers", list, Count(list))
 	}
-	s.Add(store.Range{From: 1, To: 1})
-	if len(s.Early) != 0 || s.UpTo != 2001 {
-		t.Errorf("%d ranges, complete up to %d, want 2001", len(s.Early), s.UpTo)
+	want := []store.Range{{From: 1, To: 3}, {From: 6, To: 8}}
+	if got := Merge(list); !slices.Equal(got, want) {
+		t.Errorf("merged: %v, want %v", got, want)
 	}
 }
