@@ -4,7 +4,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/broker/clients/confirm"
 	"amqpd/internal/broker/clients/consume"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/peers/relaywire"
 	"amqpd/internal/broker/queues/handling"
 	"amqpd/internal/broker/queues/seqrange"
@@ -179,10 +178,7 @@ func (t *batch) deliver(q *localQueue, d *queue.Delivery) {
 
 // writeCopy is write for a browser, whose own node keeps its position.
 func (t *batch) writeCopy(q *localQueue, c *consumer, seq uint64) {
-	marked := uint64(0)
-	if t.b.node.Enabled(peer.FeatureHandoverState) {
-		marked = seq | relaywire.CopyMark
-	}
+	marked := seq | relaywire.CopyMark
 	t.write(q, c, marked) // leaves the output locked
 	if c.claimable {
 		c.position.Add(marked)

@@ -281,7 +281,7 @@ func (ch *channel) reattach() {
 	for _, p := range f.waiting {
 		q := p.ref
 		switch here, at := q.here(), q.home(); {
-		case ch.c.vhost.queue(q.name) != q, p.sub != nil && (p.sub.cancelsOnFailover(q) || p.sub.losesPosition(b)):
+		case ch.c.vhost.queue(q.name) != q, p.sub != nil && (p.sub.cancelsOnFailover(q) || p.sub.losesPosition()):
 			p.ended = true
 		case here != nil:
 			ch.shareLimit(p.sub != nil)
@@ -325,9 +325,8 @@ func (s *subscription) cancelsOnFailover(q *queueRef) bool {
 }
 
 // losesPosition reports whether s is a stranded browser that would get messages again from the next leader.
-func (s *subscription) losesPosition(b *Broker) bool {
-	p := s.position
-	return p != nil && (p.Unknown || (len(p.Ranges) > 0 && !b.node.Enabled(peer.FeatureHandoverState)))
+func (s *subscription) losesPosition() bool {
+	return s.position != nil && s.position.Unknown
 }
 
 // claims returns the claim of everything that is stranded on the channel.

@@ -241,13 +241,11 @@ func (b *Broker) answerTakeover(request takeoverRequest) (answer takeoverAnswer)
 		conns = slices.DeleteFunc(conns, func(c *conn) bool { return !c.mustReattach(queues, pending) })
 		if len(pending) == 0 || time.Now().After(late) || b.node.Context().Err() != nil {
 			answer.Pending = slices.Collect(maps.Keys(pending))
-			if b.node.Enabled(peer.FeatureHandoverState) {
-				reattached := map[uint64]bool{}
-				for _, id := range request.Queues {
-					reattached[id] = !pending[id]
-				}
-				answer.Settled = b.takeovers.closed.claims(b.clock(), reattached)
+			reattached := map[uint64]bool{}
+			for _, id := range request.Queues {
+				reattached[id] = !pending[id]
 			}
+			answer.Settled = b.takeovers.closed.claims(b.clock(), reattached)
 			return answer
 		}
 	}

@@ -17,13 +17,6 @@ import (
 	"amqpd/store"
 )
 
-// withoutFeature makes nodes behave as if another member lacked f.
-func withoutFeature(f peer.Feature, nodes ...*Broker) {
-	for _, b := range nodes {
-		b.hideFeatures(f.String())
-	}
-}
-
 // filledQueue returns three nodes, of which the first leads the replicated queue "q" with the messages
 // "0" to n-1.
 func filledQueue(t *testing.T, n int, args amqp.Table) []*Broker {
@@ -477,15 +470,4 @@ func TestTakeover_BrowserKeepsItsPosition(t *testing.T) {
 			awaitCounts(t, nodes, 4, 0)
 		})
 	}
-}
-
-func TestTakeover_BrowserWithoutAPositionIsCancelled(t *testing.T) {
-	t.Parallel()
-	nodes := filledQueue(t, 1, nil)
-	withoutFeature(peer.FeatureHandoverState, nodes...)
-	k := dial(t, nodes[2]).guest()
-	call[amqp.BasicConsumeOk](k, 1, browseQ)
-	k.deliver(1)
-	handOver(t, nodes[0], nodes[1], "q")
-	want[amqp.BasicCancel](k, 1)
 }
