@@ -7,7 +7,6 @@ import (
 
 	"amqpd/internal/broker/clients/confirm"
 	"amqpd/internal/broker/clients/task"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/protocol"
 	"amqpd/internal/rabbitmq/generation"
 	"amqpd/store"
@@ -176,8 +175,7 @@ func (x *commit) publishRemote() error {
 	}
 	// A node refuses all or nothing. But another node, or an earlier process of that one, may have stored some.
 	uncertain := func(l remoteLink) bool { return !t.msgs[l.msg].refused || t.msgs[l.msg].nodeDown || l.home() != home }
-	if slices.ContainsFunc(t.remote, uncertain) || process != node.ProcessOf(home.node) || moves != t.b.peers.moves.Load() ||
-		!node.Enabled(peer.FeatureCheckedCommits) {
+	if slices.ContainsFunc(t.remote, uncertain) || process != node.ProcessOf(home.node) || moves != t.b.peers.moves.Load() {
 		return protocol.ErrInDoubt
 	}
 	return notCommitted("a queue on node '%s' is full, or refuses a message", node.NameOf(home.node))

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/protocol"
 	"amqpd/mirror"
 )
@@ -99,9 +98,8 @@ func (x *commit) awaitFollowers(q *localQueue, begin func(*mirror.Leader, int64,
 
 // settleRemote commits the inputs of one relay channel. It reports whether they are safe, or left to settleMoved.
 func (x *commit) settleRemote(rc *relayChannel) bool {
-	var err error
-	// A client without tx.select gets that mode on the other node only for this commit. Earlier releases can end it only for AMQP 1.0.
-	briefly := !rc.transactional && (x.c.protocol == protocol.AMQP10 || x.c.b.node.Enabled(peer.FeatureCheckedCommits))
+	// A client without tx.select gets that mode on the other node only for this commit.
+	briefly := !rc.transactional
 	if briefly {
 		_, _ = rc.call(&amqp.TxSelect{}, false) // after an error the next call fails too
 	}
@@ -112,9 +110,7 @@ func (x *commit) settleRemote(rc *relayChannel) bool {
 			repeatable = repeatable && g.src.ref.hadReplicas.Load()
 		}
 	}
-	if briefly || rc.transactional {
-		_, err = rc.call(&amqp.TxCommit{}, false)
-	}
+	_, err := rc.call(&amqp.TxCommit{}, false)
 	if briefly {
 		_, _ = rc.call(&amqp.TxRollback{}, false) // a lost relay has no mode
 	}
