@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"amqpd/amqp"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/handling"
 	"amqpd/internal/broker/queues/seqrange"
 	"amqpd/queue"
@@ -179,7 +178,7 @@ func (t *batch) findsDeleted(msg int32, q *queueRef) bool {
 		return false
 	}
 	sent := t.msgs[msg].remote
-	return q.here() != nil || sent == nil || sent.Missed(int(msg)) > 0 || !t.b.node.Enabled(peer.FeatureMissedQueues)
+	return q.here() != nil || sent == nil || sent.Missed(int(msg)) > 0
 }
 
 // allTargets is localTargets for the queues of all nodes.

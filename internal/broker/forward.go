@@ -366,7 +366,7 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 			f.ids = append(f.ids, links[i].id())
 		}
 	}
-	if f.ids[0] != 0 && f.b.node.Enabled(peer.FeatureResendOnce) { // 0 stands for a direct reply
+	if f.ids[0] != 0 { // 0 stands for a direct reply
 		flags |= forwardwire.Stamped
 		f.ids = f.appendStamps(f.ids, t, links)
 	}
@@ -374,7 +374,7 @@ func (f *forwarder) add(t *batch, m *batchMessage, links []remoteLink, grouped b
 	case asTransfer && m.saved != nil:
 		flags |= forwardwire.Timed
 		f.ids = append(f.ids, uint64(m.saved.Due))
-	case !asTransfer && f.ids[0] != 0 && mayExpire(m, links) && f.b.node.Enabled(peer.FeatureForwardTimes): // 0.4.0 drops a timed reply
+	case !asTransfer && f.ids[0] != 0 && mayExpire(m, links):
 		flags |= forwardwire.Timed
 		f.ids = append(f.ids, uint64(f.now-int64(m.waited)))
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"amqpd/internal/broker/peers/forwardwire"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/cluster"
 	"amqpd/internal/plumbing/block"
 	"amqpd/internal/policy"
@@ -54,7 +53,7 @@ type upload struct {
 
 // uploadLarge uploads the large messages of clients that the batch is about to forward.
 func (t *batch) uploadLarge() {
-	if t.bytes < transport.LargeMessage || !t.b.node.Enabled(peer.FeatureSplitMessages) {
+	if t.bytes < transport.LargeMessage || t.b.node.Single() {
 		return
 	}
 	var payload []byte

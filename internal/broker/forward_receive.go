@@ -14,7 +14,6 @@ import (
 	"amqpd/internal/broker/clients/wire"
 	"amqpd/internal/broker/peers/forwardack"
 	"amqpd/internal/broker/peers/forwardwire"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/seqrange"
 	"amqpd/internal/cluster"
 	"amqpd/internal/message"
@@ -337,7 +336,6 @@ func (in *receiver) numbersOf(first int32) (numbers []store.Range) {
 func (in *receiver) pendingAck() forwardack.Batch {
 	t := in.t
 	a := forwardack.Batch{UpTo: in.numbers[len(in.numbers)-1], Size: len(in.numbers), LSN: t.b.definedAt(), Waits: in.waits}
-	a.TellsMissed = t.b.node.Enabled(peer.FeatureMissedQueues)
 	for _, msg := range t.misses.here {
 		a.Missed = append(a.Missed, in.numbers[msg])
 	}

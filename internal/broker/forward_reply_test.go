@@ -85,26 +85,6 @@ func loneRequester(t *testing.T) (*Broker, *client, []byte) {
 	return b, k, env
 }
 
-// 0.4.0 sends a reply that has an expiration with its publish time, and 0.5.0 sets the highest bit of its size.
-func TestForward_ReplyOfEarlierReleases(t *testing.T) {
-	t.Parallel()
-	b, k, env := loneRequester(t)
-	f, header := new(forwarder), amqp.AppendHeaderPayload(nil, 1, &amqp.PropertyList{Expiration: "60000"})
-	f.append(1, forwardwire.Timed, []uint64{0, 1234}, env, header, []byte("m"))
-	f.chunks[0].bytes[0] |= 0x80
-	conn, err := b.cluster.Dial(t.Context(), b.node.ID(), serviceForward)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	_, err = conn.Write(f.chunks[0].bytes)
-	got := k.deliver(1).body
-	if err != nil || got != "m" {
-		t.Errorf("got %q; error %v", got, err)
-	}
-	k.bye()
-}
-
 // A reply is delivered before the rest of its read, which can still end the connection.
 func TestForward_ReplyBeforeAnErrorIsNotDeliveredTwice(t *testing.T) {
 	t.Parallel()

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"amqpd/internal/broker/peers/forwardwire"
-	"amqpd/internal/broker/peers/peer"
 )
 
 // uptime returns the milliseconds since the start, by the monotonic clock.
@@ -21,7 +20,7 @@ func mayExpire(m *batchMessage, links []remoteLink) bool {
 // withClock puts a report before the pieces of a write, unless it is before *next, which it then advances.
 func (f *forwarder) withClock(pieces net.Buffers, next *int64) net.Buffers {
 	now := f.b.uptime()
-	if now < *next || !f.b.node.Enabled(peer.FeatureForwardTimes) {
+	if now < *next {
 		return pieces
 	}
 	*next = now + forwardwire.LeastWait

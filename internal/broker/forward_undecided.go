@@ -28,7 +28,7 @@ func (in *receiver) awaitDelete(q *localQueue, first int32) {
 	}
 	in.waits = append(in.waits, forwardack.QueueWait{
 		Queue: q.id, Numbers: in.numbersOf(first), Replicas: q.barrier.passed, Stamped: in.stamped,
-		Undecided: true, Blocks: in.b.node.Enabled(peer.FeatureBlockedQueues),
+		Undecided: true,
 	})
 }
 

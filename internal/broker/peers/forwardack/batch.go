@@ -9,12 +9,11 @@ import (
 
 // Batch describes messages that their queues have taken, until their ack can be sent.
 type Batch struct {
-	UpTo        uint64
-	Size        int // number of messages
-	Refused     []uint64
-	Unknown     []store.Range // nacked because their outcome is unknown
-	Missed      []uint64      // see forwardwire.AckMissed; in any order
-	TellsMissed bool          // the sender understands that
+	UpTo    uint64
+	Size    int // number of messages
+	Refused []uint64
+	Unknown []store.Range // nacked because their outcome is unknown
+	Missed  []uint64      // see forwardwire.AckMissed; in any order
 
 	LSN      store.LSN
 	Waits    []QueueWait
@@ -63,7 +62,6 @@ type QueueWait struct {
 	Deposed  func() bool   // reports whether this node has lost the queue
 
 	Undecided bool // it waits for a delete: Replicas has no Waiter and fails unless the queue stays, and Deposed is nil
-	Blocks    bool // the sender gets forwardwire.AckBlocked
 
 	ticket uint64 // set once it is postponed
 }

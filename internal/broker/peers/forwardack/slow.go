@@ -80,7 +80,7 @@ func (s *Writer) await(list []Batch) bool {
 		switch {
 		case !s.inTime(list, w):
 			w.ticket = s.postpone(w.Numbers)
-			if w.Blocks {
+			if w.Undecided {
 				s.append(forwardwire.AckBlocked, w.ticket, []uint64{w.Queue})
 			}
 			s.postponed[w.Queue], s.slow[w.Queue] = append(s.postponed[w.Queue], w), true
@@ -182,11 +182,9 @@ func (s *Writer) nackUnknown(a *Batch) {
 
 // conclude acknowledges up to the end of a batch, with several acks if the list of nacks is long.
 func (s *Writer) conclude(a *Batch) {
-	if a.TellsMissed {
-		slices.Sort(a.Missed)
-		for some := range slices.Chunk(a.Missed, forwardwire.AckListMax) {
-			s.append(forwardwire.AckMissed, 0, some)
-		}
+	slices.Sort(a.Missed)
+	for some := range slices.Chunk(a.Missed, forwardwire.AckListMax) {
+		s.append(forwardwire.AckMissed, 0, some)
 	}
 	slices.Sort(a.Refused)
 	refused := slices.Compact(a.Refused)

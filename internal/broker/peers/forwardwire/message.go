@@ -27,11 +27,8 @@ const (
 	MaxQueues = 1 << 14
 )
 
-// unhurried is the highest bit of a message's size. Release 0.5.0 sets it to allow a late ack. It is ignored.
-const unhurried = 1 << 31
-
 // Size decodes the first four bytes of a received message.
-func Size(b []byte) int { return int(binary.BigEndian.Uint32(b) &^ unhurried) }
+func Size(b []byte) int { return int(binary.BigEndian.Uint32(b)) }
 
 // AppendHead encodes what precedes a message's payload.
 func AppendHead(b []byte, size int, number uint64, flags byte, queues []uint64) []byte {
