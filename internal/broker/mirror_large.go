@@ -3,7 +3,6 @@ package broker
 import (
 	"log/slog"
 
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/mirror/transport"
 )
 
@@ -13,10 +12,8 @@ import (
 // linkOptions returns the options for the link to the mirrors on a node.
 func (m *mirrors) linkOptions(node uint8) transport.Options {
 	return transport.Options{
-		Receipts: func() bool { return m.b.node.Enabled(peer.FeatureResendOnce) },
-		Pieces:   func() bool { return m.b.node.Enabled(peer.FeatureSplitMessages) },
-		Busy:     func(size int) { m.speeds.Busy(m.b.clock(), node, size) },
-		Deleted:  m.wasDeleted,
+		Busy:    func(size int) { m.speeds.Busy(m.b.clock(), node, size) },
+		Deleted: m.wasDeleted,
 		Unreadable: func(id, position uint64, err error) {
 			if r := m.b.queueByID(id); r != nil {
 				m.b.log.Warn("a stream's record cannot be read for a replica; retrying", r.stream.LogAttrs(slog.Uint64("position", position), slog.Any("error", err))...)
@@ -28,7 +25,7 @@ func (m *mirrors) linkOptions(node uint8) transport.Options {
 // storesLarge announces that this node is about to store a large message. Any lock may be held.
 func (m *mirrors) storesLarge(size int) {
 	m.speeds.Busy(m.b.clock(), 0, size)
-	if list := m.receivers.Load(); list != nil && m.b.node.Enabled(peer.FeatureSplitMessages) {
+	if list := m.receivers.Load(); list != nil {
 		for _, r := range *list {
 			r.Busy(size)
 		}

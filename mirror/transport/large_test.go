@@ -33,7 +33,6 @@ func (c *tap) Write(p []byte) (int, error) {
 // their arrival, as "queue:message", and the bytes sent in pieces. onPiece is called for each piece.
 func (f *fanOut) writeAll(onPiece func()) (arrived []string, pieces int) {
 	var large assembly
-	f.sender.options.Pieces = func() bool { return true }
 	f.sender.conn = &tap{got: func(m mirror.Message) {
 		var err error
 		switch m := m.(type) {

@@ -101,9 +101,7 @@ func (s *Sender) pack(k *mirror.Packer, r *store.Reader) (some bool, err error) 
 	k.Begin(n)
 	k.Borrow(s.borrow)
 	k.Require(s.readable)
-	if s.options.Pieces() {
-		k.Defer(LargeMessage)
-	}
+	k.Defer(LargeMessage)
 	if s.transfer.done {
 		s.endTransfer(k, r, n)
 	}
@@ -297,9 +295,6 @@ func (s *Sender) reportMissing(part *mirror.Part, unsent []uint64) (counts bool)
 
 // packPart adds a complete part to the batch. Its acknowledgement will put the mirror at the given place.
 func (s *Sender) packPart(k *mirror.Packer, part *mirror.Part, at mirror.Place) {
-	if len(part.Receipts) > 0 && !s.options.Receipts() {
-		part.Receipts = part.Receipts[:0]
-	}
 	part.Lazy = part.Lazy && !s.pressing
 	s.mu.Lock()
 	s.flight.Note(part, at)

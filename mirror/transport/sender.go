@@ -104,7 +104,7 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 		node: node, process: process, conn: conn, store: s, leads: leads,
 		wants: map[uint64]*mirror.Want{}, joined: map[uint64]struct{}{}, wake: make(chan struct{}, 1),
 		unsynced: map[uint64]struct{}{}, largeRecords: map[uint64]recordID{},
-		timed: true, options: Options{Receipts: never, Pieces: never, Busy: func(int) {}},
+		timed: true, options: Options{Busy: func(int) {}},
 	}
 	sender.window.Target = windowTarget
 	sender.borrow, sender.readable, sender.cold = sender.loans.take, sender.isReadable, map[uint64]*coldQueue{}
@@ -114,11 +114,8 @@ func NewSender(node uint8, process uint64, conn io.ReadWriteCloser, s *store.Sto
 	return sender
 }
 
-// Options connects a Sender to its node. Without them it sends only what every release understands.
+// Options connects a Sender to its node.
 type Options struct {
-	// Receipts and Pieces report whether the mirror's node currently understands mirror.Part.Receipts
-	// and mirror.Piece.
-	Receipts, Pieces func() bool
 	// Busy is called while the mirror's node is receiving or storing a large message.
 	Busy func(size int)
 	// Unreadable, if not nil, is called when a stream's record cannot be read. It is tried again later.
@@ -129,8 +126,6 @@ type Options struct {
 
 // SetOptions sets the options, of which only Unreadable and Deleted may be nil. Call it before Run.
 func (s *Sender) SetOptions(o Options) { s.options = o }
-
-func never() bool { return false }
 
 // Run serves the connection until it ends, and returns the cause. By then, no leader counts the
 // acknowledgements from this connection. A new connection from the same node must not be served until

@@ -126,7 +126,7 @@ func replicate(t *testing.T, streams int, fill func(leader *streamNode)) []mirro
 	here, there := net.Pipe()
 	conn := &tapped{Conn: here}
 	leader.sender = NewSender(2, 1, conn, leader.store, leader)
-	leader.sender.SetOptions(Options{Receipts: never, Pieces: func() bool { return true }, Busy: func(int) {}})
+	leader.sender.SetOptions(Options{Busy: func(int) {}})
 	r := NewReceiver(there, follower.store, &mirror.Copies{Log: follower.store}, follower)
 	follower.receiver.Store(r)
 	for i, c := range leader.copies {
