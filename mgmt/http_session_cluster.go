@@ -5,12 +5,10 @@ import (
 	"crypto/sha256"
 	"encoding/gob"
 	"net"
-	"slices"
 	"sync"
 	"time"
 
 	"amqpd/internal/auth"
-	"amqpd/internal/broker"
 	"amqpd/internal/cluster"
 	"amqpd/internal/plumbing/steady"
 )
@@ -117,7 +115,7 @@ func (s *Server) useSession(ctx context.Context, id sessionID) (auth.User, bool)
 	return s.sessions.use(id, s.broker.Definitions(), steady.Now())
 }
 
-// shareSession compares a session with every reachable node that has the feature.
+// shareSession compares a session with every reachable node.
 func (s *Server) shareSession(id sessionID) {
 	c := s.broker.Cluster()
 	if c == nil {
@@ -125,7 +123,7 @@ func (s *Server) shareSession(id sessionID) {
 	}
 	var asking sync.WaitGroup
 	for _, member := range c.Members() {
-		if member.Present && !member.Self && slices.Contains(member.Features, broker.SharedSessions) {
+		if member.Present && !member.Self {
 			asking.Go(func() {
 				share := func() error { return s.shareWith(&member, id) }
 				err := s.outages.Do(member.ID, share, func() bool {

@@ -60,7 +60,7 @@ func candidateFields(promotion *broker.Promotion, node string) (fields object) {
 	if c == nil {
 		return nil
 	}
-	if c.Counted {
+	if c.Answered {
 		fields = append(fields, m("messages", integer(c.Messages)))
 	}
 	verdict := "equal"

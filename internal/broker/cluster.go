@@ -552,6 +552,3 @@ func (b *Broker) logMoves(c meta.Command, before *meta.View, r *meta.Result) {
 		b.log.Info("non-durable queues were deleted because their node went down", node, slog.Int("queues", n))
 	}
 }
-
-// SharedSessions is the feature of the members that share console sessions, which package mgmt does.
-const SharedSessions = peer.SharedSessions

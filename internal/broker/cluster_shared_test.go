@@ -7,34 +7,29 @@ import (
 	"amqpd/internal/broker/peers/peer"
 )
 
-// Relays and requests share one connection per service, unless a node is of an earlier release.
+// Relays and requests share one connection per service.
 func TestShared_ConnectionsDoNotGrowWithClients(t *testing.T) {
 	t.Parallel()
-	const clients = 10
-	for on, want := range map[bool]int{true: 2, false: 2 * clients} {
-		nodes := new(testCluster).settle(t, 2)
-		if !on {
-			nodes[1].hideFeatures(peer.AllFeatures()...)
+	const clients, want = 10, 2
+	nodes := new(testCluster).settle(t, 2)
+	declareOn(t, nodes[0], "q")
+	home := nodes[0].cluster.(*testNode)
+	accepted := func() int {
+		home.mu.Lock()
+		defer home.mu.Unlock()
+		return len(home.conns)
+	}
+	before := accepted()
+	for range clients {
+		k := dial(t, nodes[1]).guest()
+		k.consume(1, "q", false)
+		if _, err := peer.Ask[connlimit.Counts](nodes[1].node, nodes[0].node.ID(), connlimit.Service, testTimeout, connlimit.Client{}); err != nil {
+			t.Fatal(err)
 		}
-		declareOn(t, nodes[0], "q")
-		home := nodes[0].cluster.(*testNode)
-		accepted := func() int {
-			home.mu.Lock()
-			defer home.mu.Unlock()
-			return len(home.conns)
-		}
-		before := accepted()
-		for range clients {
-			k := dial(t, nodes[1]).guest()
-			k.consume(1, "q", false)
-			if _, err := peer.Ask[connlimit.Counts](nodes[1].node, nodes[0].node.ID(), connlimit.Service, testTimeout, connlimit.Client{}); err != nil {
-				t.Fatal(err)
-			}
-			k.bye()
-		}
-		if got := accepted() - before; got != want {
-			t.Errorf("shared: %t: %d connections, want %d", on, got, want)
-		}
+		k.bye()
+	}
+	if got := accepted() - before; got != want {
+		t.Errorf("%d connections, want %d", got, want)
 	}
 }
 

@@ -73,7 +73,7 @@ func (b *Broker) ForceLead(who Actor, q *meta.Queue, node string) error {
 				what, describeCandidate(chosen), describeCandidate(better), better.Node.Name)
 		}
 		command = promotion.Command(chosen)
-		if chosen.Counted {
+		if chosen.Answered {
 			details = append(details, slog.Uint64("messages", chosen.Messages))
 		}
 	}
@@ -89,7 +89,7 @@ func (b *Broker) ForceLead(who Actor, q *meta.Queue, node string) error {
 
 // describeCandidate names a candidate's node, with its number of messages if that is known.
 func describeCandidate(c *replicarepair.Candidate) string {
-	if !c.Counted {
+	if !c.Answered {
 		return "'" + c.Node.Name + "'"
 	}
 	return fmt.Sprintf("'%s' (messages: %d)", c.Node.Name, c.Messages)

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"amqpd/internal/broker/peers/peer"
@@ -20,7 +19,7 @@ import (
 //	queueRef.fetch ─► adoptSurplus ═══► mirrors.surplus
 //	                    └► Leader.Adopt
 
-// serviceSurplus answers a mirror.Search with a surplusPage. Only nodes with peer.FeatureAfter060 are asked.
+// serviceSurplus answers a mirror.Search with a surplusPage.
 const serviceSurplus = "surplus"
 
 const (
@@ -63,7 +62,7 @@ func (r *queueRef) adoptSurplus(seq uint64) error {
 			return nil
 		}
 		n, there := b.state.View().NodeNumbered(number)
-		if !there || slices.Contains(b.node.Lacking(peer.FeatureAfter060), n.Name) {
+		if !there {
 			skip |= meta.Nodes(number)
 			continue
 		}

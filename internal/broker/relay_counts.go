@@ -32,7 +32,7 @@ type queueCounts struct {
 // askCounts asks the node of a remote queue. A client with relays does not, because it would overtake its own settlements.
 func (c *conn) askCounts(q *queueRef, renew bool) (n queueCounts) {
 	node, at := c.b.node, q.home()
-	if !node.Enabled(peer.FeatureQueueCounts) || !at.led || at.node == node.ID() || c.origin.relayed || len(c.remote.relays) > 0 {
+	if node.Single() || !at.led || at.node == node.ID() || c.origin.relayed || len(c.remote.relays) > 0 {
 		return n
 	}
 	request := countsRequest{Queue: q.id, From: node.Self(), After: c.unackedForward(at.node), Renew: renew}

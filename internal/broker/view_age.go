@@ -55,7 +55,7 @@ func (h ageHost) WithReplica(id uint64, f func(*age.Handle, *queue.Queue)) (foun
 }
 
 func (h ageHost) LeaderOf(id uint64) string {
-	if r := h.b.queueByID(id); r != nil && r.here() == nil && r.home().led && h.b.node.Enabled(peer.FeatureAges) {
+	if r := h.b.queueByID(id); r != nil && r.here() == nil && r.home().led && !h.b.node.Single() {
 		return r.home().node
 	}
 	return ""

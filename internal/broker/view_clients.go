@@ -31,9 +31,9 @@ const (
 )
 
 // AllQueueClients returns the clients of the queue with an ID by node name. The result is not complete if a node does
-// not answer, or runs an earlier release, where only EachPublisher works.
+// not answer.
 func (b *Broker) AllQueueClients(id uint64) (byNode map[string]QueueClients, complete bool) {
-	byNode, missing := peer.AskAllOften[QueueClients](b.node, peer.FeatureQueueClients, serviceQueueClients, queueClientsTimeout, id)
+	byNode, missing := peer.AskAllOften[QueueClients](b.node, serviceQueueClients, queueClientsTimeout, id)
 	byNode[b.NodeName()] = b.QueueClients(id)
 	return byNode, len(missing) == 0
 }

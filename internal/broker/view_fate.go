@@ -246,7 +246,7 @@ type unroutableQuery struct{ Vhosts, Exchanges []string }
 func (b *Broker) Unroutable(vhosts []string, exchanges ...string) []Unroutable {
 	query := unroutableQuery{vhosts, exchanges}
 	list := b.localUnroutable(query)
-	answers, _ := peer.AskAll[[]Unroutable](b.node, peer.FeatureTrace, serviceUnroutable, unroutableTimeout, query)
+	answers, _ := peer.AskAll[[]Unroutable](b.node, serviceUnroutable, unroutableTimeout, query)
 	for _, more := range answers {
 		list = append(list, more...)
 	}

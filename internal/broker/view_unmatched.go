@@ -23,7 +23,7 @@ func (b *Broker) UnmatchedKeys(vhost, exchange string) (keys []string) {
 	if len(local) == 0 {
 		return nil
 	}
-	answers, missing := peer.AskAll[[][]byte](b.node, peer.FeatureAfter080, serviceUnmatched, unmatchedTimeout, query)
+	answers, missing := peer.AskAll[[][]byte](b.node, serviceUnmatched, unmatchedTimeout, query)
 	if len(missing) > 0 {
 		return nil
 	}

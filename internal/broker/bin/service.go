@@ -46,7 +46,7 @@ func (b *Bin) listOrFind(id string) []Share {
 func (b *Bin) Shares(id string) (shares map[string][]Share, missing []string) {
 	shares = map[string][]Share{}
 	if b.node.Enabled(peer.FeatureAfter090) { // until then no node keeps anything
-		shares, missing = peer.AskAll[[]Share](b.node, peer.FeatureAfter090, serviceList, listTimeout, id)
+		shares, missing = peer.AskAll[[]Share](b.node, serviceList, listTimeout, id)
 	}
 	shares[b.node.Name()] = b.listOrFind(id)
 	return shares, missing

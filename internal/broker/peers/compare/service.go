@@ -15,7 +15,7 @@ import (
 	"amqpd/store"
 )
 
-// serviceCompare answers a request with a page. Only nodes with peer.FeatureAfter060 are asked.
+// serviceCompare answers a request with a page.
 const serviceCompare = "compare"
 
 const (
@@ -106,11 +106,8 @@ func (s *Service) compareOnce(ctx context.Context, id uint64) (results []Result)
 
 // checkNode returns why a node cannot be asked, or nil.
 func (s *Service) checkNode(n *meta.Node) error {
-	switch {
-	case !peer.IsUp(s.node.View(), n.ID):
+	if !peer.IsUp(s.node.View(), n.ID) {
 		return fmt.Errorf("%s is down", n.Name)
-	case !s.node.Enabled(peer.FeatureAfter060) && slices.Contains(s.node.Lacking(peer.FeatureAfter060), n.Name):
-		return fmt.Errorf("%s runs an earlier release", n.Name)
 	}
 	return nil
 }

@@ -37,10 +37,10 @@ func AskOften[A, Q any](n *Node, node, service string, timeout time.Duration, qu
 			return answer, err
 		}
 		err = l.exchange(ctx, question, &answer)
-		if err != nil || !n.Enabled(FeatureSharedRelays) || !n.idle.keep(key, l) {
+		if err != nil || !n.idle.keep(key, l) {
 			_ = l.Close()
 		}
-		// A kept stream may have ended since. Earlier releases end each after one reply.
+		// A kept stream may have ended since.
 		if err == nil || !kept || ctx.Err() != nil {
 			return answer, err
 		}
@@ -134,24 +134,20 @@ func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer fun
 }
 
 // AskAll asks all other nodes at once, and returns their answers by node name. missing names the nodes that are
-// down, lack the feature or did not answer.
-func AskAll[A, Q any](n *Node, f Feature, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
-	return askEach(n, f, func(node string) (A, error) { return Ask[A](n, node, service, timeout, question) })
+// down or did not answer.
+func AskAll[A, Q any](n *Node, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
+	return askEach(n, func(node string) (A, error) { return Ask[A](n, node, service, timeout, question) })
 }
 
 // AskAllOften is AskAll with AskOften.
-func AskAllOften[A, Q any](n *Node, f Feature, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
-	return askEach(n, f, func(node string) (A, error) { return AskOften[A](n, node, service, timeout, question) })
+func AskAllOften[A, Q any](n *Node, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {
+	return askEach(n, func(node string) (A, error) { return AskOften[A](n, node, service, timeout, question) })
 }
 
-func askEach[A any](n *Node, f Feature, askOne func(node string) (A, error)) (answers map[string]A, missing []string) {
+func askEach[A any](n *Node, askOne func(node string) (A, error)) (answers map[string]A, missing []string) {
 	answers = map[string]A{}
 	if n.Single() {
 		return answers, nil
-	}
-	var lacking []string
-	if !n.Enabled(f) {
-		lacking = n.Lacking(f)
 	}
 	var mu sync.Mutex
 	var requests []func()
@@ -160,7 +156,7 @@ func askEach[A any](n *Node, f Feature, askOne func(node string) (A, error)) (an
 			continue
 		}
 		missing = append(missing, other.Name)
-		if !other.Alive || slices.Contains(lacking, other.Name) {
+		if !other.Alive {
 			continue
 		}
 		requests = append(requests, func() {

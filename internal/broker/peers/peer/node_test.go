@@ -28,24 +28,21 @@ func withPair(t *testing.T, test func(t *testing.T, a, b *parttest.Member)) {
 	})
 }
 
-func TestAsk_OnSharedAndOwnConnections(t *testing.T) {
-	for _, lacks := range []*peer.Feature{nil, new(peer.FeatureSharedRelays)} {
-		withPair(t, func(t *testing.T, a, b *parttest.Member) {
-			b.Lack(lacks)
-			if got, err := peer.AskOthers[string](a.Node, "sleep", time.Minute, time.Second); err != nil || !slices.Equal(got, []string{"1s"}) {
-				t.Errorf("got %q, %v", got, err)
-			}
-			began := time.Now()
-			_, err := peer.Ask[string](a.Node, "1", "sleep", time.Second, time.Minute)
-			if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
-				t.Errorf("a slow node gives %v after %v", err, time.Since(began))
-			}
-			time.AfterFunc(time.Second, a.Node.EndWaits)
-			if _, err := peer.Ask[string](a.Node, "1", "sleep", time.Hour, time.Minute); !errors.Is(err, context.Canceled) {
-				t.Errorf("a stop gives %v", err)
-			}
-		})
-	}
+func TestAsk_AnswerTimeoutAndStop(t *testing.T) {
+	withPair(t, func(t *testing.T, a, b *parttest.Member) {
+		if got, err := peer.AskOthers[string](a.Node, "sleep", time.Minute, time.Second); err != nil || !slices.Equal(got, []string{"1s"}) {
+			t.Errorf("got %q, %v", got, err)
+		}
+		began := time.Now()
+		_, err := peer.Ask[string](a.Node, "1", "sleep", time.Second, time.Minute)
+		if !errors.Is(err, context.DeadlineExceeded) || time.Since(began) != time.Second {
+			t.Errorf("a slow node gives %v after %v", err, time.Since(began))
+		}
+		time.AfterFunc(time.Second, a.Node.EndWaits)
+		if _, err := peer.Ask[string](a.Node, "1", "sleep", time.Hour, time.Minute); !errors.Is(err, context.Canceled) {
+			t.Errorf("a stop gives %v", err)
+		}
+	})
 }
 
 // A node's second connection for a purpose is served after the first, and none after Disconnect.
@@ -95,9 +92,9 @@ func TestCatchUp_WaitsOncePerIsolation(t *testing.T) {
 
 func TestFeature_NeedsAllMembers(t *testing.T) {
 	withPair(t, func(t *testing.T, a, b *parttest.Member) {
-		const f = peer.FeatureStreams
+		const f = peer.FeatureClassicReplicas
 		b.Lack(new(f))
-		if n := a.Node; n.Allows(f) || !n.Allows(peer.FeatureLinks) || !slices.Equal(n.Lacking(f), []string{"node1"}) {
+		if n := a.Node; n.Allows(f) || !n.Allows(peer.FeatureAfter090) || !slices.Equal(n.Lacking(f), []string{"node1"}) {
 			t.Errorf("allowed: %t; lacking: %v", n.Allows(f), n.Lacking(f))
 		}
 		if !peer.New(peer.Options{}).Allows(f) {

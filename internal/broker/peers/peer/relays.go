@@ -42,7 +42,7 @@ func (o *OwnRelays) Release(node string) {
 
 // Dial connects a relay to a node. If own is true, the caller must call Release.
 func (o *OwnRelays) Dial(ctx context.Context, from *Node, node, service string) (nc net.Conn, own bool, err error) {
-	if from.Enabled(FeatureSharedRelays) && o.Take(node) {
+	if o.Take(node) {
 		if nc, err = from.Dial(ctx, node, service); err == nil {
 			return nc, true, nil
 		}

@@ -10,7 +10,8 @@ import (
 
 // Relays and requests come in bursts and grow with the number of clients, so they are streams on a
 // shared connection. Each service has its own connection, so that a request does not wait behind
-// deliveries. Nodes of earlier releases know only the form with one connection per stream.
+// deliveries. A service also has a form with one connection per stream. Busy relays use that form, and so does a node of
+// release 0.9.0 early in its start.
 
 // sharedPrefix turns the name of a service into that of its shared form.
 const sharedPrefix = "shared/"
@@ -30,9 +31,6 @@ func (n *Node) HandleShared(service string, serve func(cluster.Peer, net.Conn)) 
 // DialShared connects to a service that a node offers with HandleShared. Success does not show that
 // the node is responsive, because opening a stream takes no round trip.
 func (n *Node) DialShared(ctx context.Context, node, service string) (net.Conn, error) {
-	if !n.Enabled(FeatureSharedRelays) {
-		return n.cluster.Dial(ctx, node, service)
-	}
 	return n.shared.Open(ctx, sharedKey{node, service}, func(ctx context.Context) (net.Conn, error) {
 		return n.cluster.Dial(ctx, node, sharedPrefix+service)
 	})

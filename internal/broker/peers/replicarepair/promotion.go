@@ -70,7 +70,6 @@ type Candidate struct {
 	Node *meta.Node
 	Contents
 	Answered bool // otherwise Contents is unknown
-	Counted  bool // Contents is complete; a node of an earlier release reports only End
 }
 
 // HasReplica reports whether the node is known to have received any message of the queue.
@@ -78,8 +77,7 @@ func (c *Candidate) HasReplica() bool { return c.End > 1 }
 
 // mayLack reports whether other may hold a message that c does not.
 func (c *Candidate) mayLack(other *Candidate) bool {
-	mayHaveMessages := other.Messages > 0 || (!other.Counted && other.HasReplica())
-	return other != c && mayHaveMessages && !c.covers(&other.Contents)
+	return other != c && other.Messages > 0 && !c.covers(&other.Contents)
 }
 
 // Promotion is the comparison of the running replicas of a queue that has no running replica in sync.
@@ -152,7 +150,7 @@ func (p *Promotion) Differs(c *Candidate) bool {
 // still has the messages that were consumed after it fell behind.
 func (p *Promotion) compare(a, b *Candidate) int {
 	byEnd := cmp.Compare(max(a.End, 1), max(b.End, 1)) // an empty replica ends at 1, and is as good as none
-	if slices.ContainsFunc(p.Candidates, func(c Candidate) bool { return !c.Counted }) {
+	if slices.ContainsFunc(p.Candidates, func(c Candidate) bool { return !c.Answered }) {
 		return byEnd
 	}
 	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), byEnd, cmp.Compare(a.Messages, b.Messages))

@@ -10,20 +10,17 @@ import (
 
 func TestPromotion_Best(t *testing.T) {
 	for name, c := range map[string]struct {
-		first, second  Contents
-		earlierRelease bool // the first node reports only its end
-		firstIsBehind  bool
+		first, second Contents
+		firstIsBehind bool
 	}{
 		"an earlier end":                    {first: Contents{End: 5, Messages: 4}, second: Contents{End: 6, Messages: 1}, firstIsBehind: true},
 		"a gap before the same end":         {first: Contents{End: 6, Messages: 1}, second: Contents{End: 6, Messages: 5}, firstIsBehind: true},
 		"a longer tail of a deposed leader": {first: Contents{End: 9, Epoch: 1}, second: Contents{End: 6, Epoch: 2}, firstIsBehind: true},
 		"no replica, and an empty one":      {second: Contents{End: 1}},
-		"an unknown count is not zero":      {first: Contents{End: 6}, second: Contents{End: 6, Epoch: 2, Messages: 5}, earlierRelease: true},
-		"an earlier release that is behind": {first: Contents{End: 5}, second: Contents{End: 6}, earlierRelease: true, firstIsBehind: true},
 	} {
 		p := Promotion{queue: &meta.Queue{Durable: true}, placement: &meta.Placement{Target: meta.Nodes(2)}, Candidates: []Candidate{
-			{Node: &meta.Node{Number: 1}, Contents: c.first, Answered: true, Counted: !c.earlierRelease},
-			{Node: &meta.Node{Number: 2}, Contents: c.second, Answered: true, Counted: true},
+			{Node: &meta.Node{Number: 1}, Contents: c.first, Answered: true},
+			{Node: &meta.Node{Number: 2}, Contents: c.second, Answered: true},
 		}}
 		if p.Best() != &p.Candidates[1] || p.IsBehind(&p.Candidates[0]) != c.firstIsBehind {
 			t.Errorf("%s: the best is %+v, and the first is behind: %t", name, p.Best(), p.IsBehind(&p.Candidates[0]))
@@ -78,7 +75,7 @@ func TestPromotion_OfAQueueThatIsNotDurable(t *testing.T) {
 	p := Promotion{queue: &meta.Queue{}, placement: &meta.Placement{}}
 	for i, r := range []store.Range{{From: 21, To: 21}, {From: 1, To: 20}, {From: 1, To: 10}} {
 		held := Contents{End: r.To + 1, Messages: r.To + 1 - r.From, Ranges: []store.Range{r}}
-		p.Candidates = append(p.Candidates, Candidate{Node: &meta.Node{Number: uint8(i + 1)}, Contents: held, Answered: true, Counted: true})
+		p.Candidates = append(p.Candidates, Candidate{Node: &meta.Node{Number: uint8(i + 1)}, Contents: held, Answered: true})
 	}
 	newest, older, partOfOlder := &p.Candidates[0], &p.Candidates[1], &p.Candidates[2]
 	if p.Best() != newest || p.SetAside(newest) != nil {

@@ -97,9 +97,8 @@ func (k *Keeper) askOthers() []sample {
 func (k *Keeper) askOnce(timeout time.Duration) (samples []sample, asked bool) {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	lacking := k.node.Lacking(peer.FeatureClock)
 	for _, m := range k.node.Members() {
-		if m.ID == k.node.ID() || (!m.Present && !m.Heard) || slices.Contains(lacking, m.Name) {
+		if m.ID == k.node.ID() || (!m.Present && !m.Heard) {
 			continue
 		}
 		asked = true

@@ -88,7 +88,7 @@ func (t *Trace) poll() (events []Event) {
 	}
 	for _, node := range missing {
 		if !slices.Contains(t.missing, node) {
-			notice("gap", node, "the node is not traced: it does not answer, or runs an earlier release", 0)
+			notice("gap", node, "the node is not traced: it does not answer", 0)
 		}
 	}
 	t.polled, t.missing = true, missing
@@ -97,7 +97,7 @@ func (t *Trace) poll() (events []Event) {
 
 func (t *Trace) ask() (replies map[string]reply, missing []string) {
 	own := t.set.poll(t.request)
-	replies, missing = peer.AskAll[reply](t.set.node, peer.FeatureTrace, service, pollTimeout, t.request)
+	replies, missing = peer.AskAll[reply](t.set.node, service, pollTimeout, t.request)
 	replies[t.set.node.Name()] = own
 	return replies, missing
 }

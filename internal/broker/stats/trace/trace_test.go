@@ -12,7 +12,6 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/broker/parttest"
-	"amqpd/internal/broker/peers/peer"
 	"amqpd/store"
 )
 
@@ -99,10 +98,11 @@ func TestTrace_ReportsGaps(t *testing.T) {
 			t.Error("a buffer outlived its trace's silence")
 		}
 		f.wantNext(t, "gap", "gap")
-		f.cluster.Members[1].Lack(new(peer.FeatureTrace))
+		f.cluster.Members[1].CutOff()
+		f.cluster.Members[0].Node.DropShared("1")
 		f.wantNext(t, "gap")
 		f.wantNext(t)
-		f.cluster.Members[1].Lack(nil)
+		f.cluster.Members[1].Reconnect()
 		f.wantNext(t, "gap")
 	})
 }
