@@ -27,6 +27,7 @@ import (
 	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/rollback"
 	"amqpd/store"
 )
 
@@ -170,6 +171,7 @@ func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
 	return cluster.Config{
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Features: peer.FeaturesIn(b.Generation()), MoreFeatures: upgradeStart{b}.features, Failover: b.failover(),
+		Oldest:   cluster.Oldest{Release: rollback.Release, Feature: peer.LastRelease},
 		Required: func() []string { return replicarepair.RequiredFeatures(b.state.View()) },
 		Departed: func(id string) bool { return b.state.View().Departed(id) },
 		Register: func(process uint64) []byte {

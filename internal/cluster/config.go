@@ -35,7 +35,7 @@ type Config struct {
 	// Name is the human-readable name, such as amqpd@host. Names are unique among members: a node that
 	// joins with a new ID and the name of a member that is down replaces that member.
 	Name string
-	// Version is the program version shown to other nodes.
+	// Version is the program version shown to other nodes. They take a node without one for an earlier release; see releases.go.
 	Version string
 	// Features names the caller's features, for Member.Features. A name has no comma.
 	Features []string
@@ -67,6 +67,8 @@ type Config struct {
 	Witness bool
 	// Zone names the group of nodes that may fail together with this one. Voters are spread over the zones.
 	Zone string
+	// Oldest is the oldest release whose nodes may run beside this one.
+	Oldest Oldest
 	// Required, if set, returns the features without which a node is refused when it asks to join.
 	Required func() []string
 	// Departed, if set, reports whether a removed node must stay out, although a supervisor may start it again.

@@ -38,7 +38,7 @@ func (n *Node) Dial(ctx context.Context, id, service string) (net.Conn, error) {
 func (n *Node) Visit(ctx context.Context, service string) (net.Conn, error) {
 	s := newStreams(n.config.Network, n.config.Keyring, n.log)
 	s.self = func() introduction {
-		return introduction{Cluster: n.clusterID(), ID: n.config.ID, Process: n.process}
+		return introduction{Cluster: n.clusterID(), ID: n.config.ID, Process: n.process, Release: n.config.Version}
 	}
 	var failed error
 	for id := range n.fsm.memberStates() {
@@ -74,7 +74,7 @@ func (n *Node) callerRequest(id, service string) request {
 
 // introduction returns this node's identity for the handshake.
 func (n *Node) introduction() introduction {
-	return introduction{Cluster: n.clusterID(), ID: n.config.ID, Process: n.process, Address: n.gossipAddress()}
+	return introduction{Cluster: n.clusterID(), ID: n.config.ID, Process: n.process, Address: n.gossipAddress(), Release: n.config.Version}
 }
 
 // allow returns the reason to refuse the service that peer requests, or "" to allow it.

@@ -116,6 +116,8 @@ func (s *streams) connect(ctx context.Context, address string, k *keys, r reques
 		err = ctx.Err()
 	case r.to != "" && peer.ID != "" && peer.ID != r.to:
 		err = fmt.Errorf("%w: %s is node %s", errWrongNode, address, peer.ID)
+	case err == nil:
+		err = s.checkRelease(peer, r.service)
 	}
 	if err != nil {
 		s.drop(conn)

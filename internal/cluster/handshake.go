@@ -57,6 +57,7 @@ type introduction struct {
 	Address string `json:",omitempty"` // advertised gossip address
 	Service string `json:",omitempty"` // the service that the client requests
 	To      string `json:",omitempty"` // the node ID that the client requires, if any
+	Release string `json:",omitempty"` // Config.Version; release 0.9.0 sends none, and ignores it
 	// Protocol is 0 or onePort. The handshake fills it in.
 	Protocol int `json:",omitempty"`
 

@@ -137,7 +137,13 @@ func (n *Node) serveProposals(_ Peer, conn net.Conn) {
 		case <-over:
 		}
 	}()
-	readBundles(conn, to.send)
+	readBundles(conn, func(bundle []byte) error {
+		if err := n.config.Oldest.checkBundle(bundle); err != nil {
+			n.streams.rejections.report(conn.RemoteAddr(), oldRelease, "err", err)
+			return err
+		}
+		return to.send(bundle)
+	})
 }
 
 // readBundles passes each bundle from a remoteLog to take, until reading or take fails.

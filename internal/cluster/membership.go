@@ -50,6 +50,9 @@ func (l *leadership) knowsMembers() bool {
 // join adds a node as a non-voter. A member with the same name that is down is taken to be the same
 // node with an earlier disk, and is removed.
 func (l *leadership) join(peer Peer, q question) error {
+	if !l.node.config.Oldest.admits(q.Features) {
+		return l.node.config.Oldest.tooOld(q.Name)
+	}
 	for _, feature := range l.node.config.requiredFeatures() {
 		if !slices.Contains(q.Features, feature) {
 			return fmt.Errorf("the cluster uses the feature %s, which the release of %s lacks: upgrade that node", feature, q.Name)

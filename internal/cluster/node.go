@@ -31,6 +31,7 @@ type Node struct {
 	bound     string // the address bound for Config.Listen
 	names     *names
 	contacts  contacts
+	releases  releaseCheck
 	streams   *streams
 	gossip    *gossip
 	transport *raftTransport

@@ -23,6 +23,7 @@ func (n *Node) keepRegistered() {
 	if n.Barrier(n.ctx) != nil {
 		return
 	}
+	n.releases.caughtUp.Store(true)
 	err := cmp.Or(n.dropForceBoot(), n.checkNumber())
 	if err != nil {
 		n.fail(err)
@@ -33,6 +34,10 @@ func (n *Node) keepRegistered() {
 	registered := time.Now()
 	for n.ctx.Err() == nil && !n.closing.Load() {
 		changed := n.changes.next()
+		if err := n.checkPresent(); err != nil {
+			n.end(err)
+			return
+		}
 		self, _ := n.fsm.memberState(n.config.ID)
 		switch {
 		case self.Process > n.process:

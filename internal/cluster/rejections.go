@@ -22,7 +22,7 @@ const (
 	foreign  = "a node with this cluster's secret belongs to another cluster and is ignored; to have it join, start it with an empty data directory"
 
 	badCertificate = "a peer with this cluster's secret is refused because of its certificate"
-	unencrypted    = "a node of an earlier release is refused because it connects without encryption; start it with cluster-encrypt"
+	oldRelease     = "a node is refused because of its release"
 
 	rejectionLogInterval = 10 * time.Minute // minimum time between identical messages for one address
 	maxRejections        = 1000             // maximum size of seen

@@ -46,6 +46,7 @@ func (n *Node) open() error {
 	})
 	n.streams = newStreams(n.config.Network, n.config.Keyring, n.log)
 	n.streams.self, n.streams.allow, n.streams.met, n.streams.encrypt = n.introduction, n.allow, n.met, n.config.Encrypt
+	n.streams.checkRelease = n.checkPeer
 	n.streams.handleCommands(n.config.Commands)
 	n.transport = newRaftTransport(n.config.ID, n.streams, n.dial, n.full, n.libraryLogger())
 	n.transport.replicates, n.transport.isPast, n.transport.knowsTerm = n.replicatesTo, n.isPastSnapshot, n.knowsTerm

@@ -20,6 +20,8 @@ type streams struct {
 	self    func() introduction
 	// allow returns the reason to refuse the service that peer requests, or "" to allow it.
 	allow func(peer introduction) string
+	// checkRelease returns an error if the release of a peer, whichever side has dialled, is too old for the service.
+	checkRelease func(peer introduction, service string) error
 	// met is called for each authenticated peer.
 	met        func(peer introduction, m meeting)
 	rejections rejectionLog
@@ -52,7 +54,7 @@ func newStreams(network Network, keyring *Keyring, log *slog.Logger) *streams {
 		over: over, end: end, network: network, keyring: keyring, log: log, rejections: rejectionLog{log: log},
 		self: func() introduction { return introduction{} }, met: func(introduction, meeting) {},
 		services: map[string]func(Peer, net.Conn){}, open: map[net.Conn]struct{}{}, waiting: make(chan struct{}, maxHandshakes),
-		dialling: map[route]chan struct{}{},
+		dialling: map[route]chan struct{}{}, checkRelease: func(introduction, string) error { return nil },
 	}
 }
 
@@ -161,6 +163,9 @@ func (s *streams) admit(peer introduction) (serve func(Peer, net.Conn), refusal 
 	if refusal := s.allow(peer); refusal != "" {
 		return nil, refusal
 	}
+	if err := s.checkRelease(peer, peer.Service); err != nil {
+		return nil, err.Error()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if serve = s.services[name]; serve == nil {
@@ -186,8 +191,8 @@ func (s *streams) report(conn net.Conn, peer introduction, err error) {
 		s.rejections.report(conn.RemoteAddr(), badCertificate, "err", err)
 	case refusal == otherCluster:
 		s.rejections.report(conn.RemoteAddr(), foreign)
-	case refusal == needsTLS && peer.Protocol < onePort:
-		s.rejections.report(conn.RemoteAddr(), unencrypted)
+	case errors.Is(err, errTooOld), strings.HasPrefix(refusal, errTooOld.Error()):
+		s.rejections.report(conn.RemoteAddr(), oldRelease, "err", err)
 	case refusal != "":
 		s.log.Debug("a connection between nodes was refused", "node", peer.ID, "service", peer.Service, "why", refusal)
 	}

@@ -66,6 +66,9 @@ const (
 	FeatureBin             // removed messages stay in the store, under a number that 0.9.0 would drop
 )
 
+// LastRelease is the feature that rollback.Release has, and that all releases before it lack.
+const LastRelease = "after-0.8.0"
+
 // SharedSessions is the name of FeatureSharedSessions.
 const SharedSessions = "shared-sessions"
 
