@@ -331,7 +331,7 @@ func postNodeAction(c *call) error {
 		return badRequest("move_queues needs the action drain")
 	}
 	if command.Leaving {
-		return c.done(c.apply(meta.Leave(n.ID, c.s.broker.UsesFeature)))
+		return c.done(c.apply(meta.LeaveKeepingMin{ID: n.ID}))
 	}
 	command.ID = n.ID
 	if err = c.apply(command); err == nil && move {

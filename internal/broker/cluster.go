@@ -135,8 +135,7 @@ func (b *Broker) join() error {
 	_, _ = rand.Read(process[:])
 	a := &raftAgreement{b: b, process: binary.BigEndian.Uint64(process[:]), waiting: map[uint64]*pendingProposal{}}
 	b.definitions.agreement = a
-	joined := make(chan struct{})
-	config := b.clusterConfig(joined)
+	config := b.clusterConfig()
 	config.Grown, config.First, config.Machine = grown, func(w io.Writer) error { return b.bootstrap(own, w) }, a
 	node, err := b.initial.Join(config)
 	if err != nil {
@@ -145,7 +144,6 @@ func (b *Broker) join() error {
 	b.cluster = node
 	b.node.Join(node)
 	b.timebase.Serve()
-	close(joined)
 	if err := b.startMember(a); err != nil {
 		return fmt.Errorf("cluster: %w", err)
 	}
@@ -154,7 +152,7 @@ func (b *Broker) join() error {
 	b.node.LogGenerations(b.Generation())
 	b.readPeerAlarms()
 	b.serveNodes()
-	replicarepair.RecordZones(b.state.View(), b.cluster, b.maintain) // before the first client declares a queue
+	replicarepair.RecordZones(b.state.View(), b.cluster.Members(), b.maintain) // before the first client declares a queue
 	b.life.background.Go((&clusterMonitor{b: b}).run)
 	b.life.background.Go(b.watchDelayed)
 	b.life.background.Go(b.streams.reading.Watch)
@@ -164,24 +162,20 @@ func (b *Broker) join() error {
 	return nil
 }
 
-// clusterConfig returns the node's identity and its callbacks for package cluster. joined is closed once b.node
-// has its cluster.
-func (b *Broker) clusterConfig(joined <-chan struct{}) cluster.Config {
+// clusterConfig returns the node's identity and its callbacks for package cluster.
+func (b *Broker) clusterConfig() cluster.Config {
 	around, mark := memberWatch{b: b}, b.store.Began()
 	return cluster.Config{
 		ID: b.node.ID(), Name: b.initial.NodeName, Version: b.Version(), Dir: b.consensusDir(), Log: b.log, Fatal: b.initial.Fatal,
 		Features: peer.FeaturesIn(b.Generation()), MoreFeatures: upgradeStart{b}.features, Failover: b.failover(),
 		Oldest:   cluster.Oldest{Release: rollback.Release, Feature: peer.LastRelease},
-		Required: func() []string { return replicarepair.RequiredFeatures(b.state.View()) },
+		Required: b.node.RequiredFeatures,
 		Departed: func(id string) bool { return b.state.View().Departed(id) },
 		Register: func(process uint64) []byte {
 			c := meta.RegisterNode{ID: b.node.ID(), Name: b.initial.NodeName, Process: process, Witness: b.initial.Witness, Lost: b.peers.mayHaveLostData}
 			e := defs.Entry{Command: c}
 			if b.peers.outdated {
-				<-joined
-				if len(b.node.Lacking(peer.FeatureOutdated)) == 0 {
-					e.Command = meta.RegisterOutdated{RegisterNode: c}
-				}
+				e.Command = meta.RegisterOutdated{RegisterNode: c}
 			}
 			return e.Encode()
 		},

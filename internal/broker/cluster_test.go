@@ -194,7 +194,7 @@ func TestCluster_AlarmsAreEverywhere(t *testing.T) {
 func TestCluster_MarkStandsInADiskAlarm(t *testing.T) {
 	t.Parallel()
 	b := new(testCluster).settle(t, 2)[0]
-	mark := b.clusterConfig(nil).Durable
+	mark := b.clusterConfig().Durable
 	before := mark()
 	b.SetAlarm(AlarmDisk, true)
 	b.awaitDurable(b.store.WriteDefinitions([]store.Change{{Key: dataLossKey}}))

@@ -44,9 +44,6 @@ func (b *Broker) Upgrade() UpgradeView {
 	return v
 }
 
-// UsesFeature reports whether all members of the node's cluster have a feature, and no hold keeps it off.
-func (b *Broker) UsesFeature(name string) bool { return b.node.Usable(name) }
-
 // FinalizeUpgrade durably ends the hold on all nodes. It does nothing if the new features are on already. It fails with
 // meta.ErrInUse while a member has not been upgraded, or is down and so may be on its way back.
 func (b *Broker) FinalizeUpgrade(who Actor) error {

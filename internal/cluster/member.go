@@ -54,7 +54,6 @@ type Status struct {
 	Term      uint64 // increases with each election
 	Forced    uint64 // the era, which is 0 at first and rises with each force boot
 	Voters    int
-	Joining   int    // nodes that gossip reaches and that have never registered
 	Last      uint64 // index of the last entry in this node's Raft log
 	Committed uint64 // highest index known to be committed
 	Applied   uint64 // highest index applied to this node's machine
@@ -165,12 +164,6 @@ func (n *Node) voters() []string {
 func (n *Node) Status() Status {
 	s := Status{Cluster: n.clusterID(), Voters: len(n.voters()), Applied: n.fsm.index(), LogSize: n.raftLog.size.Load()}
 	s.Leader, _ = n.leaderNow()
-	members := n.fsm.memberStates()
-	for _, p := range n.gossip.peers() {
-		if members[p.id].About.Name == "" {
-			s.Joining++
-		}
-	}
 	s.CommitLatency = time.Duration(n.commitLatency.Load())
 	s.Traffic, s.With = n.streams.traffic.now()
 	if r := n.consensus(); r != nil {

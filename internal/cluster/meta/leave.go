@@ -9,14 +9,8 @@ import (
 // A leaving node's replicas move to other nodes. Where too few of those stay, the node stands in: it keeps its replica
 // in Target until it is removed. However many nodes are told to leave, only a removal lowers a queue's number of replicas.
 
-// The features that all members must have before LeaveNode and LeaveKeepingMin are proposed.
-const (
-	FeatureStandIns    = "stand-ins"
-	FeatureKeptMinimum = "kept-minimum"
-)
-
 // LeaveNode sets a node's Draining, Leaving and StandsIn flags. A DrainNode without Leaving undoes it. It fails with
-// ErrNotFound for an unknown node.
+// ErrNotFound for an unknown node. Nodes propose LeaveKeepingMin instead, but stored Raft logs have this command.
 type LeaveNode struct{ ID string }
 
 func (c LeaveNode) code(k *coder) Command {
@@ -38,29 +32,6 @@ func (c LeaveKeepingMin) code(k *coder) Command {
 
 func (c LeaveKeepingMin) describe() Description { return LeaveNode(c).describe() }
 func (c LeaveKeepingMin) apply(t *txn) error    { return LeaveNode(c).drain().set(t, true, true) }
-
-// Leave returns the best command for a node to leave, given the features that all members have.
-func Leave(id string, enabled func(feature string) bool) Command {
-	switch {
-	case enabled(FeatureKeptMinimum):
-		return LeaveKeepingMin{id}
-	case enabled(FeatureStandIns):
-		return LeaveNode{id}
-	}
-	return LeaveNode{id}.drain()
-}
-
-// UsesStandIns reports whether any node is leaving by LeaveNode.
-func (v *View) UsesStandIns() bool {
-	_, found := v.findNode(func(n *Node) bool { return n.StandsIn })
-	return found
-}
-
-// UsesKeptMinimum reports whether any node is leaving by LeaveKeepingMin.
-func (v *View) UsesKeptMinimum() bool {
-	_, found := v.findNode(func(n *Node) bool { return n.KeepsMin })
-	return found
-}
 
 // sparesOne reports whether a queue with the given stand-ins must confirm with one replica missing, as it does between
 // the stop of one of them and its removal. A minimum that the user has set comes first.

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 	"testing"
 
-	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -52,29 +50,6 @@ func TestZones_Rebalance(t *testing.T) {
 	n.Shows("/api/cluster", `"copies_in_sync":0.*("copies_in_sync":1.*){2}`)
 	run(t, n, step{"check_zone_loss", "any one of 3 zones", 0})
 	expect(t, n, "q", "old", "new")
-}
-
-// Zones take effect with the last node of a rolling upgrade, after which the earlier release cannot join.
-func TestMixedVersions_Zones(t *testing.T) {
-	c := startZones(t, mixed.Release(t, "0.3.0"), node.Loopback(4), "aabc")
-	for i, n := range c.Nodes {
-		n.Stop()
-		n.SetBinary(amqpd)
-		n.Restart()
-		for k := range 4 {
-			n.DeclareQueuesOfType("quorum", []string{fmt.Sprint("q", i, k)})
-		}
-		n.Ask("POST", "/api/rebalance/queues", "")
-		must.Await(t, func() (bool, any) {
-			const shares = "/api/cluster?columns=nodes.copies_in_sync,nodes.copies_behind,nodes.queues_led"
-			first, last := string(c.Nodes[0].Ask("GET", shares, "")), string(c.Nodes[3].Ask("GET", shares, ""))
-			return first == last && strings.Count(first, `"copies_behind":0`) == 4, first + last
-		})
-	}
-	awaitZonesSafe(t, c.Nodes[0])
-	late := c.Add(t.TempDir(), "--cluster-expect", "never")
-	late.Launch()
-	late.AwaitLog("the cluster uses the feature zones")
 }
 
 // awaitZonesSafe waits until the cluster could lose any zone.

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"amqpd/internal/cluster"
-	"amqpd/internal/cluster/meta"
 )
 
 // Feature is a change to what nodes say to each other. A node always understands its features, but
@@ -98,7 +97,7 @@ var featureNames = [...]string{
 	FeatureQueueClients:    "queue-clients",
 	FeatureOutdated:        "outdated-replicas",
 	FeatureSilentTables:    "silent-tables",
-	FeatureStandIns:        meta.FeatureStandIns,
+	FeatureStandIns:        "stand-ins",
 	FeatureSharedReplicas:  "shared-replicas",
 	FeatureCheckedCommits:  "checked-commits",
 	FeatureReturns:         "returns",
@@ -109,7 +108,7 @@ var featureNames = [...]string{
 	FeatureHandoverState:   "handover-state",
 	FeatureMissedQueues:    "missed-queues",
 	FeatureBlockedQueues:   "blocked-queues",
-	FeatureKeptMinimum:     meta.FeatureKeptMinimum,
+	FeatureKeptMinimum:     "kept-minimum",
 	FeatureOwedMarks:       "owed-marks",
 	FeatureSharedChunks:    "shared-chunks",
 	FeatureAfter060:        "after-0.6.0",

@@ -202,6 +202,14 @@ func (n *Node) logHold() {
 	}
 }
 
+// RequiredFeatures returns the features without which a node cannot read the definitions, and so must not join.
+func (n *Node) RequiredFeatures() []string {
+	if !isFinal(n.View()) {
+		return nil
+	}
+	return append([]string{ThisVersion.String()}, HeldNames()...)
+}
+
 // HeldNames returns the names of the features in Held.
 func HeldNames() []string { return namesOf(Held) }
 
@@ -210,11 +218,4 @@ func namesOf(protections []Protection) (names []string) {
 		names = append(names, p.Feature.String())
 	}
 	return names
-}
-
-// Usable is Enabled for a feature's name. It asks the cluster itself, and so does not lag behind a change of members.
-func (n *Node) Usable(feature string) bool {
-	members := n.cluster.Members()
-	held := Holders(members) != nil && !isFinal(n.View()) && slices.Contains(HeldNames(), feature)
-	return !held && cluster.Lacking(members, feature) == nil
 }

@@ -91,7 +91,7 @@ func TestHold_KeepsOnlyNewFeaturesOffUntilItIsFinalized(t *testing.T) {
 		check := func(want bool) {
 			t.Helper()
 			for _, p := range peer.Held {
-				if n.Allows(p.Feature) != want || (!single && n.Usable(p.Feature.String()) != want) {
+				if n.Allows(p.Feature) != want {
 					t.Errorf("single %t: %v is not %t", single, p.Feature, want)
 				}
 			}
