@@ -229,6 +229,7 @@ func (b *Broker) startMember(a *raftAgreement) error {
 	if err := b.mirrors.setAsideForked(); err != nil {
 		return err
 	}
+	b.node.ReadFeatures()
 	if err := b.dropTransientExchanges(); err != nil {
 		return err
 	}

@@ -22,10 +22,9 @@ import (
 const defaultNetTickTime = time.Minute
 
 // failover returns the commands with which the Raft leader deals with a process that is down.
-func (b *Broker) failover() *cluster.Failover {
-	return &cluster.Failover{
-		Feature: peer.FeatureQuickFailover.String(), ExpireAfter: b.initial.NetTickTime,
-		Used: func() bool { return b.state.View().UsesSplitFence() },
+func (b *Broker) failover() cluster.Failover {
+	return cluster.Failover{
+		ExpireAfter: b.initial.NetTickTime,
 		Suspend: func(id string, process uint64) []byte {
 			e := defs.Entry{Command: meta.SuspendNode{ID: id, Process: process}}
 			return e.Encode()
@@ -72,7 +71,7 @@ func (b *Broker) closeBereftOwners(command meta.Command, removed []*meta.Queue) 
 func outlastingAbsentNodes(h handler) handler {
 	return func(ch *channel, method amqp.Method) error {
 		m, c := method.(*amqp.QueueDeclare), ch.c
-		if !c.b.node.Enabled(peer.FeatureQuickFailover) || c.origin.relayed {
+		if c.b.node.Single() || c.origin.relayed {
 			return h(ch, m)
 		}
 		for {
@@ -142,10 +141,9 @@ func (b *Broker) outlast(ctx context.Context, q *queueRef, before *meta.View) (c
 // dropTransientExchanges deletes the non-durable exchanges if all nodes were stopped. They are in the
 // Raft log like all definitions, and would otherwise outlive the cluster's processes.
 func (b *Broker) dropTransientExchanges() error {
-	b.node.ReadFeatures()
 	view := b.state.View()
 	self, known := view.Node(b.node.ID())
-	if !known || !b.node.Enabled(peer.FeatureQuickFailover) || len(view.TransientExchanges()) == 0 || b.node.OthersMayServe(view) {
+	if !known || len(view.TransientExchanges()) == 0 || b.node.OthersMayServe(view) {
 		return nil
 	}
 	_, err := b.definitions.agreement.propose(proposal{who: nodeActor, command: meta.RestartCluster{ID: b.node.ID(), Process: self.Process}})

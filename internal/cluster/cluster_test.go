@@ -136,8 +136,12 @@ func (w *testCluster) config(name string, change func(*Config)) Config {
 		First:    func(out io.Writer) error { return json.NewEncoder(out).Encode([]string{"first by " + name}) },
 		Register: func(uint64) []byte { return []byte("here: " + name) },
 		Fence:    func(id string, process uint64) []byte { return fmt.Appendf(nil, "away: %s %d", id, process) },
-		Fatal:    func(err error) { w.t.Errorf("%s: fatal: %v", name, err) },
-		Log:      slog.New(slog.NewTextHandler(logTo{w.t, name}, nil)),
+		Failover: Failover{
+			Suspend: func(id string, process uint64) []byte { return fmt.Appendf(nil, "away: %s %d", id, process) },
+			Expire:  func(string, uint64) []byte { return nil },
+		},
+		Fatal: func(err error) { w.t.Errorf("%s: fatal: %v", name, err) },
+		Log:   slog.New(slog.NewTextHandler(logTo{w.t, name}, nil)),
 	}
 	if change != nil {
 		change(&c)

@@ -112,11 +112,10 @@ type Config struct {
 	// UsedEra, if set, is called during a force boot, before Forced. Status.Forced will be higher than its result. A caller that
 	// numbers things by era needs that once its counter has grown into the numbers of the next era.
 	UsedEra func() uint64
-	// Fence returns the entry that tells the machines that a process is down. It is called on the
-	// leader, and by Close.
+	// Fence returns the entry that tells the machines that a process is down. It is called by Close.
 	Fence func(id string, process uint64) []byte
-	// Failover, if set, is used for the processes that do not close their Node.
-	Failover *Failover
+	// Failover is used for the processes that do not close their Node.
+	Failover Failover
 
 	// Changed, if set, is called from a single goroutine after the result of Members or Status has
 	// changed. Changes made during a call are coalesced into one further call.

@@ -60,13 +60,12 @@
 //
 //   - It has sent no heartbeat for 3 s. Its lease has expired by then, provided that the clocks run at
 //     the same rate. A new leader restarts all timeouts, except the one for the former leader.
-//   - It has no session and its port refuses connections. With Config.Failover that fence comes at once,
-//     during the lease. Otherwise it comes when the lease has expired.
+//   - It has no session and its port refuses connections. That fence comes at once, during the lease.
 //
 // Members close their callers' connections to a fenced process, because a frozen process would keep
 // them open. A fenced process that becomes reachable again registers again.
 //
-// A fence does not mean that the process has ended. With Config.Failover a second entry, the expiry,
+// A fence does not mean that the process has ended. A second entry, the expiry,
 // says that: it follows when the port also refuses the other members that the leader asks, or after a
 // long silence.
 //

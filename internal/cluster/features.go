@@ -51,14 +51,11 @@ func (r registration) zone() string {
 }
 
 // requiredFeatures returns the features that a node needs to read the Raft log.
-func (c *Config) requiredFeatures() (features []string) {
-	if f := c.Failover; f != nil && f.Used != nil && f.Used() {
-		features = append(features, f.Feature)
+func (c *Config) requiredFeatures() []string {
+	if c.Required == nil {
+		return nil
 	}
-	if c.Required != nil {
-		features = append(features, c.Required()...)
-	}
-	return features
+	return c.Required()
 }
 
 // Lacking returns the names of the members that keep a feature turned off. A member that has never

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// The leader takes a process through these states. Without Config.Failover, or while a member lacks its
-// feature, there is only the fence, and it waits for the lease.
+// The leader takes a process through these states.
 //
 //	present ── silent for 3 s, or its session ends and its port refuses ──► fenced
 //	fenced ─── its port also refuses other members, or a long silence ────► expired
@@ -15,8 +14,6 @@ import (
 
 // Failover splits the fence in two steps, so that the first can come early and the second late.
 type Failover struct {
-	// Feature is the name that every member must have in Config.Features.
-	Feature string
 	// Suspend replaces Config.Fence for a process that may still be running, possibly with a lease.
 	Suspend func(id string, process uint64) []byte
 	// Expire returns the entry that tells the machines that a fenced process is gone, or nil if that
@@ -24,9 +21,6 @@ type Failover struct {
 	Expire func(id string, process uint64) []byte
 	// ExpireAfter is the silence after which a process counts as gone.
 	ExpireAfter time.Duration
-	// Used, if set, reports whether the Raft log has ever had an entry that needs Feature. A node without
-	// it could not decode that entry, and is then refused when it asks to join.
-	Used func() bool
 }
 
 const (
@@ -47,24 +41,9 @@ type suspicion struct {
 	probed  time.Time // start of the last probe
 }
 
-// failover returns Config.Failover if every member has its feature, and otherwise nil.
-func (n *Node) failover(members map[string]memberState) *Failover {
-	f := n.config.Failover
-	if f == nil {
-		return nil
-	}
-	for _, s := range members {
-		if _, features := s.About.release(); s.About.Name != "" && !slices.Contains(features, f.Feature) {
-			return nil
-		}
-	}
-	return f
-}
-
 // checkMembers probes, fences and expires the processes that do not send heartbeats.
 func (l *leadership) checkMembers(ctx context.Context) {
 	members := l.fsm.memberStates()
-	f := l.node.failover(members)
 	for id, state := range members {
 		if id == l.id || state.Process == 0 {
 			continue
@@ -77,10 +56,10 @@ func (l *leadership) checkMembers(ctx context.Context) {
 			l.members[id] = p
 		}
 		late := state.Present && l.timedOut(id, p)
-		task := l.nextTask(ctx, id, p, state, f)
+		task := l.nextTask(ctx, id, p, state)
 		l.mu.Unlock()
 		if late {
-			l.node.newLocalLog().send(l.fence(id, state.Process, f))
+			l.node.newLocalLog().send(l.fence(id, state.Process))
 		}
 		if task != nil {
 			l.wait.Go(task)
@@ -117,33 +96,33 @@ func (l *leadership) nextTimeout() <-chan time.Time {
 
 // nextTask returns the next slow step for a process, or nil. Only one runs at a time. The caller holds
 // mu.
-func (l *leadership) nextTask(ctx context.Context, id string, p *presence, state memberState, f *Failover) func() {
+func (l *leadership) nextTask(ctx context.Context, id string, p *presence, state memberState) func() {
 	now := time.Now()
 	silent := now.Sub(later(l.began, p.heard))
 	switch {
-	case p.busy, !state.Present && (f == nil || p.expired):
+	case p.busy, !state.Present && p.expired:
 		return nil
-	case !state.Present && (p.gone || silent > silenceLimit && now.Sub(state.fenced) > f.ExpireAfter-silenceLimit):
+	case !state.Present && (p.gone || silent > silenceLimit && now.Sub(state.fenced) > l.node.config.Failover.ExpireAfter-silenceLimit):
 		p.busy = true
-		return func() { l.expire(id, state.Process, p, f) }
+		return func() { l.expire(id, state.Process, p) }
 	case p.reset || silent > heartbeatInterval+leaderTick && now.Sub(p.probed) >= leaderTick:
 		p.busy, p.reset, p.probed = true, false, now
-		return func() { l.probeMember(ctx, id, state, p, f) }
+		return func() { l.probeMember(ctx, id, state, p) }
 	}
 	return nil
 }
 
-// probeMember checks whether an unresponsive process's port refuses connections. If so, and if f is not
-// nil, it fences the process at once, and then asks other members whether they are refused too.
-func (l *leadership) probeMember(ctx context.Context, id string, state memberState, p *presence, f *Failover) {
+// probeMember checks whether an unresponsive process's port refuses connections. If so,
+// it fences the process at once, and then asks other members whether they are refused too.
+func (l *leadership) probeMember(ctx context.Context, id string, state memberState, p *presence) {
 	refused := isRefusal(l.node.probe(ctx, id))
 	l.mu.Lock()
 	p.refused = refused
-	early := refused && f != nil && l.members[id] == p && p.answers == nil && time.Now().After(p.distrusted)
+	early := refused && l.members[id] == p && p.answers == nil && time.Now().After(p.distrusted)
 	p.early = p.early || early
 	l.mu.Unlock()
 	if early && state.Present {
-		early = l.commit(l.fence(id, state.Process, f))
+		early = l.commit(l.fence(id, state.Process))
 	}
 	gone := early && l.othersRefused(ctx, id)
 	l.mu.Lock()
@@ -169,8 +148,8 @@ func (l *leadership) othersRefused(ctx context.Context, id string) bool {
 }
 
 // expire tells the machines that a fenced process is gone.
-func (l *leadership) expire(id string, process uint64, p *presence, f *Failover) {
-	entry := f.Expire(id, process)
+func (l *leadership) expire(id string, process uint64, p *presence) {
+	entry := l.node.config.Failover.Expire(id, process)
 	if entry != nil {
 		l.commit(l.node.proposals.bundle(item{kind: itemEntry, payload: entry}))
 	}
@@ -181,12 +160,8 @@ func (l *leadership) expire(id string, process uint64, p *presence, f *Failover)
 
 // fence returns the bundle that fences a process. It must go to the local Raft instance only, because
 // another leader may have received heartbeats from that process.
-func (l *leadership) fence(id string, process uint64, f *Failover) []byte {
-	entry := l.node.config.Fence
-	if f != nil {
-		entry = f.Suspend
-	}
-	return l.node.proposals.bundle(item{kind: itemFence, target: id, targetProcess: process, payload: entry(id, process)})
+func (l *leadership) fence(id string, process uint64) []byte {
+	return l.node.proposals.bundle(item{kind: itemFence, target: id, targetProcess: process, payload: l.node.config.Failover.Suspend(id, process)})
 }
 
 // commit submits a bundle to the local Raft instance, and reports whether it was applied.

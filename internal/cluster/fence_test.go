@@ -90,11 +90,10 @@ const testExpiry = 20 * time.Second
 
 // quick gives a node the split fence.
 func (g *grayCluster) quick(c *Config) {
-	c.Features, c.Network = []string{"quick"}, walled{c.Network, g, hostOf(c.Name)}
-	c.Failover = &Failover{
-		Feature: "quick", ExpireAfter: testExpiry,
-		Used:    func() bool { return strings.Contains(strings.Join(g.node(c.Name).recorder.lines(), ""), "suspend") },
-		Suspend: func(id string, process uint64) []byte { return fmt.Appendf(nil, "suspend: %s %d", id, process) },
+	c.Network = walled{c.Network, g, hostOf(c.Name)}
+	c.Failover = Failover{
+		ExpireAfter: testExpiry,
+		Suspend:     func(id string, process uint64) []byte { return fmt.Appendf(nil, "suspend: %s %d", id, process) },
 		Expire: func(id string, process uint64) []byte {
 			if line := fmt.Sprintf("expire: %s %d", id, process); !slices.Contains(g.node(c.Name).recorder.lines(), line) {
 				return []byte(line)
@@ -292,37 +291,6 @@ func TestFailover_OneRefusedVoterDoesNotDeposeTheLeader(t *testing.T) {
 			g.refuse(nodes[refused], nodes[0])
 			if pass(10 * time.Second); nodes[0].leadershipNow() == nil || nodes[0].Status().Term != term {
 				t.Errorf("%+v", nodes[0].Status())
-			}
-		})
-	}
-}
-
-// While a member lacks the feature, there is only the fence that it knows. checkLease checks its time.
-func TestFailover_NeedsEveryMember(t *testing.T) {
-	gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
-		nodes[1].Close()
-		g.adjust = nil
-		g.ready(g.start(nodes[1].config.Name, nil))
-		nodes[2].kill()
-		pass(2 * testExpiry)
-		if l := nodes[0]; l.count("away", nodes[2]) != 1 || l.count("suspend", nodes[2])+l.count("expire", nodes[2]) != 0 {
-			t.Errorf("%q", l.recorder.lines())
-		}
-	})
-}
-
-func TestFailover_EarlierReleaseJoinsOnlyUntilItIsUsed(t *testing.T) {
-	for _, used := range []bool{false, true} {
-		gray(t, 3, func(t *testing.T, g *grayCluster, nodes []*testNode) {
-			if used {
-				nodes[2].kill()
-				pass(time.Second)
-			}
-			g.ready(g.start("d", expect(-1)))
-			g.adjust = nil
-			earlier := g.start("e", expect(-1))
-			if pass(10 * time.Second); earlier.isMember() == used {
-				t.Errorf("it has joined: %t", used)
 			}
 		})
 	}

@@ -53,8 +53,8 @@ func (t *txn) noteSplitFence() {
 	}
 }
 
-// UsesSplitFence reports whether SuspendNode, ExpireNode or RestartCluster has ever been applied. A
-// release without them cannot replay the log then.
+// UsesSplitFence reports whether SuspendNode, ExpireNode or RestartCluster has ever been applied. Nothing depends on
+// that, but the mark is stored, and a replayed log must give the same definitions as a snapshot.
 func (v *View) UsesSplitFence() bool {
 	_, used := v.globals.get(splitFenceParameter)
 	return used

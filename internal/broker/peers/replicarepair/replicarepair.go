@@ -85,7 +85,7 @@ func (h *Healer) replaceNodes(members []cluster.Member) {
 func (h *Healer) expireLost() {
 	view := h.node.View()
 	for n := range view.Nodes() {
-		if n.Name == "" && h.node.Enabled(peer.FeatureQuickFailover) && view.HoldsTransient(n.ID, n.Process) {
+		if n.Name == "" && view.HoldsTransient(n.ID, n.Process) {
 			h.host.Apply(meta.ExpireNode{ID: n.ID, Process: n.Process})
 		}
 	}
