@@ -42,7 +42,7 @@ RUN mkdir -p /var/lib/rabbitmq /var/log/rabbitmq /data /opt/rabbitmq/plugins /op
 ENV HOME=/var/lib/rabbitmq LANG=C.UTF-8 RABBITMQ_HOME=/opt/rabbitmq
 # Earlier images kept the data in /data. Compose hands an anonymous volume on to a new container only if the new image declares it too.
 VOLUME /var/lib/rabbitmq /data
-EXPOSE 5551 5552 5671 5672 15671 15672 15692 25672 25672/udp 25673
+EXPOSE 5551 5552 5671 5672 15671 15672 15692 25672 25672/udp
 HEALTHCHECK --interval=30s --timeout=10s --start-period=30s CMD ["rabbitmq-diagnostics", "-q", "ping"]
 ENTRYPOINT ["docker-entrypoint.sh"]
 CMD ["rabbitmq-server"]

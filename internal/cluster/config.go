@@ -44,9 +44,8 @@ type Config struct {
 	// Dir is the directory for the Raft log and snapshots. It is created if necessary.
 	Dir string
 
-	// Listen is the host:port for TCP connections and gossip datagrams. The node also accepts
-	// connections on the next port, which earlier releases use.
-	// Port 0 picks free ports; see Node.Addr.
+	// Listen is the host:port for TCP connections and gossip datagrams.
+	// Port 0 picks a free port; see Node.Addr.
 	Listen string
 	// Advertise is the host:port at which other nodes should reach Listen. If it is empty, or its host
 	// or port is, the node detects the missing part.

@@ -77,20 +77,13 @@ func hungUp(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// negotiate connects with one secret. It retries once if the refusal asks for TLS, or shows that the
-// peer is an earlier release that uses the next port.
+// negotiate connects with one secret. It retries once if the refusal asks for TLS.
 func (s *streams) negotiate(ctx context.Context, address string, k *keys, r request) (introduction, *dialled, error) {
 	peer, conn, err := s.connect(ctx, address, k, r)
-	switch refusal := refusalOf(err); {
-	case refusal == needsTLS && r.plain:
-		r.plain = false
-	case refusal == noService+r.service && peer.Protocol < onePort && r.service != serviceGossip:
-		if address, err = shiftPort(address, 1); err != nil {
-			return peer, nil, err
-		}
-	default:
+	if refusalOf(err) != needsTLS || !r.plain {
 		return peer, conn, err
 	}
+	r.plain = false
 	return s.connect(ctx, address, k, r)
 }
 

@@ -31,7 +31,7 @@
 //	Propose ◄─ proposals ◄─ fsm ─► Machine.Apply                                 fsm.go
 //
 //	port, UDP   gossip: one memberlist per secret                                gossip.go
-//	port, TCP   one service per connection; port+1 for earlier releases          streams.go
+//	port, TCP   one service per connection                                       streams.go
 //	              gossip     memberlist's state exchange                         gossip_transport.go
 //	              commands   operator commands from another machine              external.go
 //	              meet       discovery, bootstrap and join requests              formation.go

@@ -67,8 +67,7 @@ type introduction struct {
 }
 
 // onePort is the Protocol of nodes that offer all services on the Config.Listen port and reconnect
-// with TLS when asked to. Earlier releases offer only gossip on that port, and the other services on
-// the next.
+// with TLS when asked to. A peer with a lower one is too old to be told so by any other means.
 const onePort = 1
 
 // handshakeConn is a connection and the transcript of its handshake.

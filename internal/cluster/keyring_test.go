@@ -166,10 +166,9 @@ func TestEncrypt_RefusesPlain(t *testing.T) {
 		a := w.start("a", func(c *Config) { c.Expect, c.Encrypt = 2, true })
 		b := w.start("b", func(c *Config) { c.Expect, c.Private = 2, []string{"private"} })
 		w.ready(a, b)
-		for _, address := range []string{"10.0.0.1:7946", "10.0.0.1:7947"} {
-			if _, _, err := b.streams.connect(t.Context(), address, b.streams.keyring.all()[0], request{service: serviceRaft, plain: true}); refusalOf(err) != needsTLS {
-				t.Errorf("%s: %v", address, err)
-			}
+		const address = "10.0.0.1:7946"
+		if _, _, err := b.streams.connect(t.Context(), address, b.streams.keyring.all()[0], request{service: serviceRaft, plain: true}); refusalOf(err) != needsTLS {
+			t.Errorf("%s: %v", address, err)
 		}
 		for _, test := range []struct {
 			to        *testNode

@@ -179,13 +179,13 @@ func (n *Node) close() error {
 	return errors.Join(err, n.release())
 }
 
-// closePorts closes the listeners and all connections.
+// closePorts closes the listener and all connections.
 func (n *Node) closePorts() error {
 	var err error
-	for _, l := range n.listeners {
-		err = errors.Join(err, l.Close())
+	if n.listener != nil {
+		err = n.listener.Close()
+		n.listener = nil
 	}
-	n.listeners = nil
 	if n.consensus() == nil && n.transport != nil { // Raft is not running, so incoming RPCs would never be answered
 		err = errors.Join(err, n.transport.Close())
 	}

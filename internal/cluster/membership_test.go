@@ -259,7 +259,7 @@ func TestMembership_AskedWhileStarting(t *testing.T) {
 		w.start("c", func(config *Config) {
 			config.Network = slowStart{config.Network, func() {
 				asking.Go(func() {
-					if r, err := a.ask(t.Context(), hostOf("c")+":7947", question{Ask: "who"}); err != nil || r.Name != "c" {
+					if r, err := a.ask(t.Context(), hostOf("c")+":7946", question{Ask: "who"}); err != nil || r.Name != "c" {
 						t.Errorf("%+v, %v", r, err)
 					}
 				})

@@ -78,8 +78,7 @@ func firstExternal(own []net.Addr) string {
 	return ""
 }
 
-// shiftPort adds by to the port of address. Earlier releases accept connections on the port after
-// Config.Listen.
+// shiftPort adds by to the port of address. See reply.Leader.
 func shiftPort(address string, by int) (string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
@@ -87,7 +86,7 @@ func shiftPort(address string, by int) (string, error) {
 	}
 	n, err := strconv.Atoi(port)
 	if err != nil || n < 1 || n+by < 1 || n+by > 65535 {
-		return "", fmt.Errorf("%s: the port must be a number from 1 to 65534, because the next one is used too", address)
+		return "", fmt.Errorf("%s: the port must be a number from 1 to 65534", address)
 	}
 	return net.JoinHostPort(host, strconv.Itoa(n+by)), nil
 }

@@ -27,7 +27,7 @@ type Node struct {
 
 	raftLog   *raftLog
 	snapshots *snapshots
-	listeners []net.Listener
+	listener  net.Listener
 	bound     string // the address bound for Config.Listen
 	names     *names
 	contacts  contacts

@@ -47,23 +47,22 @@ func TestUnknownPeers_GetNoAnswer(t *testing.T) {
 		garbage := make([]byte, 4096)
 		rand.NewChaCha8([32]byte{1}).Read(garbage)
 		hello := keyringOf(t, Credentials{Secrets: []string{"another secret"}}).all()[0]
-		for _, port := range []string{"10.0.0.1:7946", "10.0.0.1:7947"} {
-			for name, text := range map[string][]byte{
-				"garbage": garbage, "http": []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + strings.Repeat(" ", 100)),
-				"almost": append([]byte(helloMagic), garbage...), "short": garbage[:10], "nothing": nil,
-			} {
-				if answer := say(t, stranger, port, text); len(answer) > 0 {
-					t.Errorf("%s at %s is answered by %q", name, port, answer)
-				}
+		const port = "10.0.0.1:7946"
+		for name, text := range map[string][]byte{
+			"garbage": garbage, "http": []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + strings.Repeat(" ", 100)),
+			"almost": append([]byte(helloMagic), garbage...), "short": garbage[:10], "nothing": nil,
+		} {
+			if answer := say(t, stranger, port, text); len(answer) > 0 {
+				t.Errorf("%s at %s is answered by %q", name, port, answer)
 			}
-			conn := dialTest(t, stranger, port)
-			if err := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).Handshake(); err == nil {
-				t.Error("TLS without the secret")
-			}
-			conn = dialTest(t, stranger, port)
-			if _, _, err := hello.greet(conn, true, introduction{Service: serviceMeet}); err == nil {
-				t.Error("a wrong secret was accepted")
-			}
+		}
+		conn := dialTest(t, stranger, port)
+		if err := tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).Handshake(); err == nil {
+			t.Error("TLS without the secret")
+		}
+		conn = dialTest(t, stranger, port)
+		if _, _, err := hello.greet(conn, true, introduction{Service: serviceMeet}); err == nil {
+			t.Error("a wrong secret was accepted")
 		}
 		socket, err := stranger.ListenPacket("10.0.0.9:7946")
 		if err != nil {

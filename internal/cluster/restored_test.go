@@ -182,8 +182,7 @@ func TestMarks_AreNotNeededForALease(t *testing.T) {
 func TestRestored_BesideTheOriginal(t *testing.T) {
 	situation(t, func(t *testing.T, w *testCluster, _, _, c *testNode) {
 		clone := w.start("d", func(d *Config) { d.ID, d.Expect, d.Join = c.config.ID, -1, []string{c.config.Listen} })
-		address, _ := shiftPort(c.config.Listen, 1)
-		if _, err := clone.ask(t.Context(), address, question{Ask: "who"}); !errors.Is(err, errCopy) {
+		if _, err := clone.ask(t.Context(), c.config.Listen, question{Ask: "who"}); !errors.Is(err, errCopy) {
 			t.Errorf("the original is %v", err)
 		}
 	})

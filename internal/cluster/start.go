@@ -142,60 +142,48 @@ func (n *Node) listen() error {
 	if err != nil {
 		return err
 	}
-	n.bound = n.listeners[0].Addr().String() // a name may resolve to more addresses than the one bound
+	n.bound = n.listener.Addr().String() // a name may resolve to more addresses than the one bound
 	port := &gossipPort{streams: n.streams, socket: udp, advertised: n.gossipAddress, route: n.route, dial: n.dialGossip}
 	n.gossip = newGossip(n.config.ID, self, port, &n.contacts, n.log, n.changes.notify)
 	port.hasMoved = n.gossip.hasMoved
 	if err := n.gossip.start(); err != nil {
 		return err
 	}
-	for _, listener := range n.listeners {
-		n.streams.listen(listener)
-	}
+	n.streams.listen(n.listener)
 	return nil
 }
 
 // bindAttempts is how many ports are tried for port 0. The system picks one that is free for TCP, but its UDP
-// port or its successor may be taken.
+// port may be taken.
 const bindAttempts = 100
 
-// bind opens the node's listeners, and returns its socket for datagrams.
+// bind opens the node's listener, and returns its socket for datagrams.
 func (n *Node) bind(address string) (net.PacketConn, error) {
 	host, port, _ := net.SplitHostPort(address)
 	for attempt := 1; ; attempt++ {
-		first, err := n.config.Network.Listen(address)
+		listener, err := n.config.Network.Listen(address)
 		if err != nil {
 			return nil, err
 		}
-		_, bound, _ := net.SplitHostPort(first.Addr().String())
-		second, udp, err := n.bindBeside(net.JoinHostPort(host, bound))
+		_, bound, _ := net.SplitHostPort(listener.Addr().String())
+		udp, err := n.bindDatagrams(net.JoinHostPort(host, bound))
 		if err == nil {
-			n.listeners = []net.Listener{first, second}
+			n.listener = listener
 			return udp, nil
 		}
-		_ = first.Close()
+		_ = listener.Close()
 		if port != "0" || attempt == bindAttempts {
 			return nil, err
 		}
 	}
 }
 
-// bindBeside opens the TCP port after that of address, and its UDP port.
-func (n *Node) bindBeside(address string) (net.Listener, net.PacketConn, error) {
-	next, err := shiftPort(address, 1)
-	if err != nil {
-		return nil, nil, err
+// bindDatagrams opens the UDP port of address. It refuses the last port, which reply.Leader could not name.
+func (n *Node) bindDatagrams(address string) (net.PacketConn, error) {
+	if _, err := shiftPort(address, 1); err != nil {
+		return nil, err
 	}
-	listener, err := n.config.Network.Listen(next)
-	if err != nil {
-		return nil, nil, err
-	}
-	udp, err := n.config.Network.ListenPacket(address)
-	if err != nil {
-		_ = listener.Close()
-		return nil, nil, err
-	}
-	return listener, udp, nil
+	return n.config.Network.ListenPacket(address)
 }
 
 // release closes everything that open opened.

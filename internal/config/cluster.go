@@ -15,7 +15,7 @@ import (
 // ClusterSettings configures how the node finds its peers. Without listen it runs standalone.
 type ClusterSettings struct {
 	Name      string   // "" keeps the current name
-	Listen    string   // host:port for other nodes; earlier releases also use the next port
+	Listen    string   // host:port for other nodes
 	Advertise string   // host:port announced to peers; an empty part means the node's own
 	join      []string // host:port of peers, or DNS names with several addresses
 	Expect    int      // nodes needed to form a new cluster; negative: never form one

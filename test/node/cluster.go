@@ -33,8 +33,7 @@ type Host struct {
 // Secret is the cluster secret of every test cluster.
 const Secret = "known to all nodes of the test"
 
-// Port offsets from Cluster.first. The port after the gossip port is reserved for all other traffic
-// between nodes.
+// Port offsets from Cluster.first. A node of release 0.9.0 also opens the port after its gossip port.
 const (
 	gossipPort = iota
 	_

@@ -97,7 +97,7 @@ func TestImage_PackagesAndPorts(t *testing.T) {
 	for _, test := range []struct{ stage, verb, want string }{
 		{"debian", "RUN", "ca-certificates curl gosu procps python3"},
 		{"alpine", "RUN", "bash ca-certificates coreutils curl procps python3 su-exec"},
-		{"", "EXPOSE", "5551 5552 5671 5672 15671 15672 15692 25672 25672/udp 25673"},
+		{"", "EXPOSE", "5551 5552 5671 5672 15671 15672 15692 25672 25672/udp"},
 	} {
 		for word := range strings.FieldsSeq(test.want) {
 			if !slices.Contains(words(all[test.stage], test.verb), word) {
