@@ -4,7 +4,11 @@ import "amqpd/internal/plumbing/rollback"
 
 // Finalized reports whether the directory was created by this version, or Finalize has been called for it. Otherwise it is
 // as the previous release, or a node that holds its upgrade, has left it.
-func (s *Store) Finalized() bool { return s.IsPast(rollback.Release) }
+func (s *Store) Finalized() bool {
+	s.identifying.Lock()
+	defer s.identifying.Unlock()
+	return s.past == rollback.Release
+}
 
 // HasLatestFormat reports whether all earlier releases refuse the directory. For a new directory, that is so only after Finalize.
 func (s *Store) HasLatestFormat() bool {
@@ -12,13 +16,6 @@ func (s *Store) HasLatestFormat() bool {
 	defer s.identifying.Unlock()
 	own, err := readFormat(s.o.FS, s.o.Dir)
 	return err == nil && own.format == len(formats)
-}
-
-// IsPast reports whether the given release is the last one that the directory is no longer kept fit for.
-func (s *Store) IsPast(release string) bool {
-	s.identifying.Lock()
-	defer s.identifying.Unlock()
-	return s.past == release
 }
 
 // Finalize durably raises the directory to the latest format, which all earlier releases refuse. Call it before anything is

@@ -439,7 +439,7 @@ func TestBin_KeepsWhatAQueueHadOnANodeThatWasAway(t *testing.T) {
 func TestBin_IsOffDuringAHeldUpgrade(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{BinTime: day})
-	b.node.StartAlone(true, false)
+	b.node.StartAlone(true)
 	k := dial(t, b).guest()
 	k.durable(1, "q", nil)
 	fillQueue(k, "q", 1, persistent)

@@ -98,10 +98,7 @@ type upgradeStart struct{ b *Broker }
 // alone holds the upgrade of a single node, or records that it is too late for that. The definitions must be loaded, and
 // the queues not yet started.
 func (s upgradeStart) alone() {
-	b := s.b
-	fitFor060 := b.store.IsPast("") || b.store.IsPast("0.5.0") // releases before 0.6.0 do not record a past release
-	skipped := fitFor060 && !b.state.View().Finalized("0.6.0")
-	b.node.StartAlone(b.initial.HoldUpgrade && !b.store.Finalized(), skipped)
+	s.b.node.StartAlone(s.b.initial.HoldUpgrade && !s.b.store.Finalized())
 }
 
 // finalize implements peer.Options.Finalize.

@@ -9,9 +9,6 @@ import "errors"
 // Release is the release before this version.
 const Release = "0.9.0"
 
-// Earlier is the release before Release.
-const Earlier = "0.8.0"
-
 // Format is the highest format of a data directory that Release opens.
 const Format = 8
 

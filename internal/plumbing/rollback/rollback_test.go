@@ -12,8 +12,8 @@ func TestRelease_IsThePreviousOneInTheChangelog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	versions := regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)`).FindAllStringSubmatch(string(text), 3)
-	if len(versions) < 3 || versions[1][1] != Release || versions[2][1] != Earlier {
-		t.Errorf("Release is %s and Earlier is %s, but the changelog begins with %q: see Making a release in CONTRIBUTING.md", Release, Earlier, versions)
+	versions := regexp.MustCompile(`(?m)^## (\d+\.\d+\.\d+)`).FindAllStringSubmatch(string(text), 2)
+	if len(versions) < 2 || versions[1][1] != Release {
+		t.Errorf("Release is %s, but the changelog begins with %q: see Making a release in CONTRIBUTING.md", Release, versions)
 	}
 }

@@ -30,12 +30,12 @@ func Release(t *testing.T, version string) *node.Binary {
 	return node.At(path)
 }
 
-// EmptyData returns a data directory as the last release creates it. A node that starts there with hold-upgrade keeps a format
+// EmptyData returns a data directory that is not finalized. A node that starts there with hold-upgrade keeps a format
 // that the last release opens.
 func EmptyData(t *testing.T) string {
 	t.Helper()
 	data := t.TempDir()
-	text := "amqpd data directory, format 2\nnode EMPTY\npast " + rollback.Earlier + "\n"
+	text := "amqpd data directory, format 2\nnode EMPTY\n"
 	must.OK(t, os.WriteFile(filepath.Join(data, "FORMAT"), []byte(text), 0o600))
 	return data
 }

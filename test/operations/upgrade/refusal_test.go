@@ -84,20 +84,16 @@ func TestHoldAfterASkippedReleaseWritesNothingThatItMisreads(t *testing.T) {
 	}
 }
 
-func TestEarlierReleasesRefuseOurDirectory(t *testing.T) {
+func TestLastReleaseRefusesOurDirectory(t *testing.T) {
 	t.Parallel()
 	n := amqpd.StartAt(t, unpack(t, lastData+"-stopped.tar.gz"))
 	n.Kill()
 	before := filesOf(t, n.Data())
-	for _, version := range []string{"0.5.0", "0.6.0", rollback.Earlier, mixed.Last} {
-		t.Run(version, func(t *testing.T) {
-			n.SetBinary(mixed.Release(t, version))
-			n.Launch()
-			n.AwaitLog("written by a newer amqpd")
-			must.Equal(t, n.Wait() != 0, true)
-			must.Equal(t, maps.Equal(filesOf(t, n.Data()), before), true)
-		})
-	}
+	n.SetBinary(mixed.Release(t, mixed.Last))
+	n.Launch()
+	n.AwaitLog("written by a newer amqpd")
+	must.Equal(t, n.Wait() != 0, true)
+	must.Equal(t, maps.Equal(filesOf(t, n.Data()), before), true)
 	n.SetBinary(amqpd)
 	n.Restart()
 	sameMessages(t, n)

@@ -69,7 +69,7 @@ var edits = []edit{
 	begin("amqpd/internal/plumbing/disk/system*.go", "SystemFS.KeepsPlace", "return true"),
 	begin("amqpd/internal/plumbing/disk/system*.go", "SystemFS.Settle", "return nil"),
 	begin("amqpd/internal/stream/*.go", "saver.init", "s.o.checkpoint = newSimCheckpoint(s.files.dir)"),
-	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = rollback.Earlier }`),
+	after("amqpd/store/version.go", "node: rand.Text(), past: rollback.Release}", `; if SimUpgraded { own.past = "" }`),
 
 	// The standby has a real directory.
 	replace("amqpd/internal/cli/standby/*.go", "disk.SystemFS{}", "simDisk{disk.SystemFS{}}"),

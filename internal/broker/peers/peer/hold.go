@@ -33,14 +33,6 @@ var Held = []Protection{
 	{FeatureBin, "Purged and deleted messages stay in the bin, and amqpd undo brings them back."},
 }
 
-// heldEarlier lists the features whose records release 0.6.0 misreads. That release opens the same format as 0.7.0, so only
-// Options.Finalize keeps it out. These features therefore stay off if that call fails, and during the hold of a single node
-// that may have come straight from 0.6.0. Each later release has a format of its own, so this list does not grow.
-var heldEarlier = []Protection{
-	{FeatureLetterNotes, "After a restart or failover, a queue that ends dead-letters only the messages that were rejected or due."},
-	{FeatureForgetNames, "Streams forget expired offsets and producer names to make room for new ones, and operators can delete them."},
-}
-
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.
 // Its value changes with each release, so code that needs a service of a certain release names that release's feature instead.
 const ThisVersion = FeatureAfter090
@@ -66,7 +58,6 @@ type hold struct {
 	mu        sync.Mutex // taken under the definitions' lock, so the cluster is not called under it
 	available uint64     // guarded by mu: the features that all members have
 	wanted    bool       // guarded by mu: a member, or this single node, asks for the hold
-	skipped   bool       // guarded by mu: the hold covers heldEarlier too
 	finalized bool       // guarded by mu: Options.Finalize has succeeded
 	failed    bool       // guarded by mu: Options.Finalize has failed, and has not succeeded since
 	active    atomic.Bool
@@ -81,7 +72,7 @@ func (n *Node) Holds(f Feature) bool { return n.hold.off.Load()&(1<<f) != 0 }
 
 // Waiting returns the protections for which Holds is true.
 func (n *Node) Waiting() []Protection {
-	return slices.DeleteFunc(slices.Concat(heldEarlier, Held), func(p Protection) bool { return !n.Holds(p.Feature) })
+	return slices.DeleteFunc(slices.Clone(Held), func(p Protection) bool { return !n.Holds(p.Feature) })
 }
 
 // Holders returns the names of the members that ask for the hold, whether they are up or down.
@@ -125,12 +116,11 @@ func (n *Node) WantHold() {
 	n.applyHold()
 }
 
-// StartAlone holds or finalizes the upgrade of a single node, before its queues start. skipped means that the data directory
-// has never been through a finalized upgrade to 0.7.0 or later.
-func (n *Node) StartAlone(wanted, skipped bool) {
+// StartAlone holds or finalizes the upgrade of a single node, before its queues start.
+func (n *Node) StartAlone(wanted bool) {
 	n.hold.mu.Lock()
 	defer n.hold.mu.Unlock()
-	n.hold.wanted, n.hold.skipped = wanted, skipped
+	n.hold.wanted = wanted
 	n.applyHold()
 }
 
@@ -164,9 +154,6 @@ func (n *Node) applyHold() {
 	var off uint64
 	if held || n.hold.failed {
 		off = bitsOf(Held)
-	}
-	if (held && n.hold.skipped) || n.hold.failed {
-		off |= bitsOf(heldEarlier)
 	}
 	n.hold.off.Store(off)
 	n.features.Store(n.hold.available &^ off)

@@ -95,8 +95,8 @@ func TestHold_KeepsOnlyNewFeaturesOffUntilItIsFinalized(t *testing.T) {
 					t.Errorf("single %t: %v is not %t", single, p.Feature, want)
 				}
 			}
-			if !n.Allows(peer.FeatureUnhurriedAcks) || n.UpgradeHeld() == want {
-				t.Errorf("single %t: held %t, older features %t", single, n.UpgradeHeld(), n.Allows(peer.FeatureUnhurriedAcks))
+			if !n.Allows(peer.ThisVersion) || n.UpgradeHeld() == want {
+				t.Errorf("single %t: held %t, features that need no hold %t", single, n.UpgradeHeld(), n.Allows(peer.ThisVersion))
 			}
 		}
 		check(false)
@@ -113,7 +113,7 @@ func TestFinalize_ComesBeforeTheFeatures(t *testing.T) {
 	calls, result := 0, full
 	n = peer.New(peer.Options{Log: slog.New(slog.DiscardHandler), State: meta.New(), Finalize: func() error {
 		calls++
-		if calls > 1 && n.Allows(peer.FeatureLetterNotes) {
+		if calls > 1 && n.Allows(peer.FeatureClassicReplicas) {
 			t.Error("a feature is on before the format is raised")
 		}
 		return result
@@ -121,7 +121,7 @@ func TestFinalize_ComesBeforeTheFeatures(t *testing.T) {
 	n.Join(members)
 	check := func(when string, wantCalls int, wantOn bool) {
 		t.Helper()
-		if on := n.Allows(peer.FeatureLetterNotes); calls != wantCalls || on != wantOn {
+		if on := n.Allows(peer.FeatureClassicReplicas); calls != wantCalls || on != wantOn {
 			t.Errorf("%s: Finalize has had %d calls, and the feature is on: %t", when, calls, on)
 		}
 	}
@@ -129,7 +129,7 @@ func TestFinalize_ComesBeforeTheFeatures(t *testing.T) {
 	check("a member is not upgraded", 0, false)
 	members.list[1] = member("b", holds)
 	n.ReadFeatures()
-	check("a member holds the upgrade", 0, true)
+	check("a member holds the upgrade", 0, false)
 	members.list[1] = member("b")
 	n.ReadFeatures()
 	check("the disk is full", 1, false)
