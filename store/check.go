@@ -77,7 +77,7 @@ type lostPlace struct {
 // newChecker returns a checker. The caller holds the directory's lock.
 func newChecker(o Options, w io.Writer) *checker {
 	o.Log = slog.New(slog.DiscardHandler)
-	c := &checker{w: w, format: plainFormat, places: map[uint32]*places{}, lost: map[lostPlace]*lostMessages{}, s: newParts(o)}
+	c := &checker{w: w, format: len(formats), places: map[uint32]*places{}, lost: map[lostPlace]*lostMessages{}, s: newParts(o)}
 	c.s.checking = true
 	c.s.damages.report = func(d Damage) {
 		c.bad++

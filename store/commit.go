@@ -86,12 +86,10 @@ type committer struct {
 
 	// mu guards the fields below against the sealer. The committer releases it during a commit's sync.
 	mu          turnLock
-	upgrade     func(format int) error // raises the directory's format
-	format      int                    // the last one passed to upgrade
-	taken       []span                 // scratch space for seal
-	parts       [][]byte               // scratch space for writeSpans
-	sealed      []span                 // not written yet
-	unsynced    []span                 // written since the last sync of cur
+	taken       []span   // scratch space for seal
+	parts       [][]byte // scratch space for writeSpans
+	sealed      []span   // not written yet
+	unsynced    []span   // written since the last sync of cur
 	lastPage    lastPage
 	copies      *copies
 	unsyncedEnd LSN       // LSN of the end of the last write
@@ -271,9 +269,6 @@ func (c *committer) seal(mark bool) (end LSN) {
 	return end
 }
 
-// upgradeDue reports whether sealed has records that need a newer format. The caller holds mu.
-func (c *committer) upgradeDue() bool { return c.index.format > c.format }
-
 // writeAll writes everything that was appended, switching segments as needed. The caller holds mu.
 func (c *committer) writeAll(to goal) error {
 	end := uint64(c.seal(true))
@@ -282,12 +277,6 @@ func (c *committer) writeAll(to goal) error {
 	}
 	if len(c.sealed) == 0 {
 		return nil
-	}
-	if c.upgradeDue() {
-		if err := c.retryShortage(func() error { return c.upgrade(c.index.format) }); err != nil {
-			return err
-		}
-		c.format = c.index.format
 	}
 	if err := c.flushOutside(); err != nil {
 		return err

@@ -45,7 +45,7 @@ func (c *committer) serve(signals <-chan struct{}, f func()) {
 }
 
 // sealAhead seals the new records, and writes them if there are enough. It leaves all that may have to wait to the
-// committer: the next segment, an upgrade of the format and a full disk.
+// committer: the next segment and a full disk.
 func (c *committer) sealAhead() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -53,7 +53,7 @@ func (c *committer) sealAhead() {
 		return
 	}
 	end := c.seal(false)
-	if end-c.unsyncedEnd < writeAheadSize || len(c.sealed) == 0 || c.sealed[0].c.owner != c.cur || c.upgradeDue() {
+	if end-c.unsyncedEnd < writeAheadSize || len(c.sealed) == 0 || c.sealed[0].c.owner != c.cur {
 		return
 	}
 	if err := c.writeAhead(); err != nil && !isShortage(err) {

@@ -54,7 +54,7 @@ type Range struct{ From, To uint64 }
 // and expiry are unchanged, and the last three fields are zero. In a steady stream an entry takes
 // three or four bytes.
 //
-// From detailsFormat on, an entry with entryDetails has a second byte of bits after the first, and up to
+// From format 4 on, an entry with entryDetails has a second byte of bits after the first, and up to
 // four more fields at its end:
 //
 //	+-------------+-------------+--------------------+-----------+

@@ -19,7 +19,7 @@ func (s *Store) HasLatestFormat() bool {
 }
 
 // Finalize durably raises the directory to the latest format, which all earlier releases refuse. Call it before anything is
-// written that the previous release would misread. A new directory needs the call too: that directory begins with an old
+// written that the previous release would misread. A new directory needs the call too: that directory begins with the last release's
 // format, because its node may join a cluster whose upgrade is held.
 func (s *Store) Finalize() error {
 	s.identifying.Lock()

@@ -1,6 +1,10 @@
 package store
 
-import "testing"
+import (
+	"testing"
+
+	"amqpd/internal/plumbing/rollback"
+)
 
 // Only a record that names the last release counts, and a change of the format keeps it.
 func TestFinalized_IsKeptForOneRelease(t *testing.T) {
@@ -15,7 +19,7 @@ func TestFinalized_IsKeptForOneRelease(t *testing.T) {
 	if !s.Finalized() {
 		t.Error("a new directory is not finalized")
 	}
-	if format := formatOf(t, s); format != plainFormat || s.HasLatestFormat() {
+	if format := formatOf(t, s); format != rollback.Format || s.HasLatestFormat() {
 		t.Errorf("a new directory has format %d, so its node could not go back with a held cluster", format)
 	}
 	must(s.Finalize())
@@ -25,7 +29,7 @@ func TestFinalized_IsKeptForOneRelease(t *testing.T) {
 	fsys := s.o.FS
 	for _, past := range []string{"", "0.1.0"} {
 		closeStore(t, s)
-		must(writeFormat(fsys, o.Dir, identity{format: plainFormat, node: "n", past: past}))
+		must(writeFormat(fsys, o.Dir, identity{format: 2, node: "n", past: past}))
 		s = open(t, o)
 		if s.Finalized() {
 			t.Errorf("a directory past %q is finalized", past)

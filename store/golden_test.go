@@ -43,11 +43,11 @@ func goldenState(t *testing.T, s *Store) ledgerState {
 // TestOldFormatsOpen opens a cleanly stopped and a crashed directory of every format. A layout change
 // that fails here needs a new row in formats, and a run with -update for that row.
 func TestOldFormatsOpen(t *testing.T) {
-	for _, version := range []int{1, plainFormat, detailsFormat} { // the formats for streams change no layout
+	for _, version := range []int{1, 2, 4} { // the formats for streams change no layout
 		for _, how := range []string{"stopped", "crashed"} {
 			name := filepath.Join("testdata", fmt.Sprintf("format-%d-%s.tar.gz", version, how))
 			t.Run(name, func(t *testing.T) {
-				if *update && version == detailsFormat {
+				if *update && version == 4 {
 					writeGolden(t, name, how == "stopped")
 				}
 				want, err := os.ReadFile(name + ".txt")
@@ -147,7 +147,7 @@ func unpack(t *testing.T, name, dir string) {
 // TestUpgradeIsAtomic cuts the power before each disk operation while a directory of an older format
 // is opened.
 func TestUpgradeIsAtomic(t *testing.T) {
-	for version := 1; version < plainFormat; version++ {
+	for _, version := range []int{1, 2} {
 		for _, how := range []string{"stopped", "crashed"} {
 			name := filepath.Join("testdata", fmt.Sprintf("format-%d-%s.tar.gz", version, how))
 			want, err := os.ReadFile(name + ".txt")

@@ -27,10 +27,6 @@ type index struct {
 	lastQ  *queueState
 	replay bool // set during replay, when records may already have been applied
 
-	// format is the one that the records which this process has appended need, or 0. Guarded by committer.mu.
-	format   int
-	extended func(message []byte) bool // Options.Extended, until it has returned true
-
 	d       varint.Reader // decodes the current record; a field to avoid an allocation
 	entries entryReader   // likewise
 
@@ -96,8 +92,6 @@ func (x *index) seal(spans []span) {
 				if k == kindEnqueue {
 					x.enqueued.add(s.c.segment, p[recordHeaderSize:size])
 				}
-			} else if x.extended != nil && x.extended(p[recordHeaderSize:size]) {
-				x.format, x.extended = extendedFormat, nil
 			}
 			p, off = p[size:], off+uint32(size)
 		}
@@ -158,9 +152,6 @@ func (x *index) applyEnqueue(d *varint.Reader, segment uint32) error {
 	}
 	if !x.replay {
 		x.noteEnd(segment, id, q.next)
-		if x.entries.detailed {
-			x.format = max(x.format, detailsFormat)
-		}
 	}
 	return payloadError(&x.entries.Reader)
 }

@@ -391,7 +391,7 @@ func (l *ledger) resume(s *Store, durable LSN) {
 // positions.
 func recoveredState(t testing.TB, s *Store, queues uint64, refs map[entryKey]Pos) ledgerState {
 	t.Helper()
-	state, format := newLedgerState(), formatOf(t, s)
+	state := newLedgerState()
 	r := s.NewReader()
 	defer r.Done()
 	for queue := uint64(1); queue <= queues; queue++ {
@@ -399,9 +399,6 @@ func recoveredState(t testing.TB, s *Store, queues uint64, refs map[entryKey]Pos
 		for i, e := range es {
 			if i > 0 && e.Seq <= es[i-1].Seq || e.Seq >= next {
 				t.Errorf("queue %d: %d behind %d, next is %d", queue, e.Seq, es[max(i-1, 0)].Seq, next)
-			}
-			if e.HasDetails() && format < detailsFormat {
-				t.Errorf("queue %d entry %d has details in format %d", queue, e.Seq, format)
 			}
 			if e.Note() {
 				addEntry(state, queue, e, nil)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"amqpd/internal/plumbing/disk"
+	"amqpd/internal/plumbing/rollback"
 )
 
 func formatOf(t testing.TB, s *Store) int {
@@ -91,24 +92,23 @@ func TestNotes_SettledOnesLeaveTheIndex(t *testing.T) {
 	}
 }
 
-func TestFormat_ChangesWithTheFirstDetails(t *testing.T) {
+// Opening a directory raises its format, which must not keep a node from starting on a full disk.
+func TestFormat_IsRaisedOnAFullDisk(t *testing.T) {
 	drive := disk.NewMemoryFS()
-	s := openHurried(t, crashOptions(t, drive, SyncAlways))
-	drive.Limit(12 * testSegmentSize)
-	next := uint64(len(fillUp(s, 1)))
-	if format := formatOf(t, s); format != plainFormat {
-		t.Errorf("format %d with plain entries", format)
+	o := crashOptions(t, drive, SyncAlways)
+	closeStore(t, open(t, o))
+	old := identity{format: 2, node: "n", past: "0.5.0"}
+	if err := writeFormat(drive, o.Dir, old); err != nil {
+		t.Fatal(err)
 	}
 	drive.Limit(drive.Used())
-	addNotes(s, 1, next, 1)
-	s.Wait(s.End())
-	if format := formatOf(t, s); format != detailsFormat {
-		t.Errorf("format %d with a note", format)
+	s := open(t, o)
+	old.format = rollback.Format
+	if own, err := readFormat(drive, o.Dir); err != nil || own != old {
+		t.Errorf("the directory is %+v, want %+v: %v", own, old, err)
 	}
 	drive.Limit(0)
-	if err := s.UseStreams(); err != nil || formatOf(t, s) != detailsFormat {
-		t.Errorf("format %d after the first stream: %v", formatOf(t, s), err)
-	}
+	closeStore(t, s)
 }
 
 // A note between two messages must not make the second one larger.

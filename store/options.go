@@ -56,9 +56,6 @@ type Options struct {
 	// found any. The change is made durable before the checkpoint that hides the damage from the next
 	// start.
 	OnDamage Change
-	// Extended, unless nil, recognizes a message that releases before format 6 cannot read. The directory gets that
-	// format before the first one is written. It is called for every message, so it must be cheap.
-	Extended func(message []byte) bool
 
 	// Durable is called with the new durable LSN after a commit, or after several. Calls do not overlap, and
 	// the durable LSN does not advance during one.

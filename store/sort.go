@@ -129,9 +129,6 @@ func (k *compactor) writeSorted(g *segment, stop func() bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", errReading, err)
 	}
-	if err := k.s.requireFormat(sortedFormat); err != nil {
-		return err
-	}
 	return replaceFile(k.s.o.FS, path, func(to disk.File) error {
 		if err := to.Allocate(plan.Size()); err != nil {
 			return err

@@ -83,8 +83,8 @@ func TestSort_OnlyScatteredBacklogs(t *testing.T) {
 			s := reopenAll(t, o)
 			b := interleave(s, row.lanes, row.priorities, row.size)
 			closeStore(t, s)
-			if own, _ := readFormat(o.FS, o.Dir); (own.format == sortedFormat) != row.sorted {
-				t.Fatalf("format %d", own.format)
+			if n := s.Stats().Sorted; (n > 0) != row.sorted {
+				t.Fatalf("%d segments are sorted", n)
 			}
 			if err := checkDir(o, io.Discard); err != nil {
 				t.Fatal(err)

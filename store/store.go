@@ -140,8 +140,7 @@ const scratchSize = 512
 
 // Enqueue adds entries to a queue, in one record. Sequence numbers must increase over the lifetime of
 // the queue and stay below 1<<62; gaps are allowed. Each entry but a note must have its own reference
-// to its message, which the caller keeps. The first entry with details makes older releases refuse the
-// directory.
+// to its message, which the caller keeps.
 func (s *Store) Enqueue(queue uint64, entries []Entry) {
 	var scratch [scratchSize]byte
 	s.log.append(kindEnqueue, appendEnqueue(scratch[:0], queue, entries))
@@ -340,7 +339,6 @@ func newParts(o Options) *Store {
 }
 
 func newCommitter(s *Store) *committer {
-	s.index.extended = s.o.Extended
 	c := &committer{
 		log:         &s.log,
 		index:       s.index,
@@ -352,7 +350,6 @@ func newCommitter(s *Store) *committer {
 		fatal:       s.o.Fatal,
 		nudge:       s.compactor.nudge,
 		setAside:    s.setAside,
-		upgrade:     s.raiseFormat,
 		kicks:       make(chan struct{}, 1),
 		flushes:     make(chan struct{}, 1),
 		syncs:       make(chan struct{}, 1),

@@ -15,11 +15,10 @@ import (
 )
 
 // formats lists every version of the data directory, oldest first. A directory's FORMAT file names its
-// version. Opening a directory upgrades it irreversibly to plainFormat, and one that is newer than all
+// version. Opening a directory upgrades it irreversibly to rollback.Format, and one that is newer than all
 // of these is rejected. upgrade converts the previous version to this one, and is nil if the files stay as they are.
 //
-// Each release ends the list with a version of its own, which Store.Finalize sets. Releases up to 0.7.0 did not, so
-// version 7 is also the first that keeps 0.6.0 from deleting the dead letters of a queue that 0.7.0 has retired.
+// Each release ends the list with a version of its own, which Store.Finalize sets.
 var formats = []struct {
 	what    string
 	upgrade func(fsys disk.FS, dir string) error
@@ -35,66 +34,15 @@ var formats = []struct {
 	{what: "the upgrade from 0.9.0 is final"},                                               // 9
 }
 
-const (
-	// plainFormat is the version of a directory that has never had a stream, an entry with details or a sorted segment.
-	// Such a directory can go back to a release without them.
-	plainFormat = 2
-	// streamsFormat keeps those releases out, because they would drop the tails.
-	streamsFormat = 3
-	// detailsFormat keeps out the releases that would take an entry with details for damage. The
-	// committer sets it before it writes the first one.
-	detailsFormat = 4
-	// directFormat keeps out the releases that would take the front of a stream's record for all of it.
-	directFormat = 5
-	// sortedFormat keeps out the releases that would take a sorted segment for damage.
-	sortedFormat = 5
-	// extendedFormat keeps out the releases that cannot read the messages of Options.Extended.
-	extendedFormat = 6
-)
-
 // StreamsDir is the subdirectory of a data directory for the files of package stream.
 const StreamsDir = "streams"
 
-// UseStreams creates StreamsDir, and upgrades the data directory so that releases without streams
-// refuse it. Call it before a stream's first record is appended, and not inside a Group.
+// UseStreams creates StreamsDir durably. Call it before a stream's first record is appended.
 func (s *Store) UseStreams() error {
 	if err := s.o.FS.MkdirAll(filepath.Join(s.o.Dir, StreamsDir)); err != nil {
 		return err
 	}
-	return s.requireFormat(streamsFormat)
-}
-
-// UseDirectRecords upgrades the data directory for streams that write their records only to their own files.
-func (s *Store) UseDirectRecords() error { return s.requireFormat(directFormat) }
-
-// raiseFormat is requireFormat for the committer. It may use the reserve, because the settlements that
-// would free space wait for it.
-func (s *Store) raiseFormat(format int) error {
-	err := s.requireFormat(format)
-	for noSpace(err) && s.files.dropReserve() {
-		s.compactor.markLow(err)
-		err = s.requireFormat(format)
-	}
-	return err
-}
-
-// requireFormat durably raises the directory's format to at least the given one.
-func (s *Store) requireFormat(format int) error {
-	s.identifying.Lock()
-	defer s.identifying.Unlock()
-	var own identity
-	err := retryUnlessShort(func() (err error) {
-		own, err = readFormat(s.o.FS, s.o.Dir)
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	if own.format >= format {
-		return s.o.FS.SyncDir(s.o.Dir) // an earlier process may have been killed before it did
-	}
-	own.format = format
-	return writeFormat(s.o.FS, s.o.Dir, own)
+	return s.o.FS.SyncDir(s.o.Dir)
 }
 
 const (
@@ -161,7 +109,7 @@ func notWritable(dir string, err error) error {
 func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	own, err := readFormat(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		own = identity{format: plainFormat, node: rand.Text(), past: rollback.Release}
+		own = identity{format: rollback.Format, node: rand.Text(), past: rollback.Release}
 		return own, writeFormat(fsys, dir, own)
 	}
 	if err != nil {
@@ -172,11 +120,13 @@ func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 	}
 	if own.node == "" {
 		own.node = rand.Text()
-		if own.format >= plainFormat { // the file was edited by hand
-			return own, writeFormat(fsys, dir, own)
+		if own.format > 1 { // the file was edited by hand
+			if err := writeFormat(fsys, dir, own); err != nil {
+				return own, err
+			}
 		}
 	}
-	for own.format < plainFormat {
+	for own.format < rollback.Format && formats[own.format].upgrade != nil {
 		if err := formats[own.format].upgrade(fsys, dir); err != nil && !(repairing && errors.Is(err, ErrCorrupt)) {
 			return own, fmt.Errorf("upgrading data directory %s to format %d: %w", dir, own.format+1, err)
 		}
@@ -185,7 +135,33 @@ func checkFormat(fsys disk.FS, dir string, repairing bool) (identity, error) {
 			return own, err
 		}
 	}
-	return own, nil
+	if own.format >= rollback.Format {
+		return own, nil
+	}
+	own.format = rollback.Format // the remaining formats only add to what a directory may contain
+	err = writeFormat(fsys, dir, own)
+	if noSpace(err) {
+		err = overwriteFormat(fsys, dir, own)
+	}
+	if noSpace(err) { // the file system copies on write; Finalize or the next start raises the format
+		return own, nil
+	}
+	return own, err
+}
+
+// overwriteFormat is writeFormat for a full disk, on which a node must still start. It writes over the existing file, which needs
+// no space. A crash cannot tear the file, because the text is shorter than a sector.
+func overwriteFormat(fsys disk.FS, dir string, own identity) error {
+	f, err := fsys.Open(filepath.Join(dir, formatName))
+	if err != nil {
+		return notWritable(dir, err)
+	}
+	_, err = f.WriteAt(own.text(), 0)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
+		return notWritable(dir, err)
+	}
+	return nil
 }
 
 // RenewNode gives the data directory a new identity, to distinguish it from its clones. Call it only
@@ -235,12 +211,17 @@ func readFormat(fsys disk.FS, dir string) (own identity, err error) {
 	return own, nil
 }
 
-func writeFormat(fsys disk.FS, dir string, own identity) error {
+// text returns the content of the FORMAT file.
+func (own identity) text() []byte {
 	text := fmt.Appendf(nil, formatText+nodeText, own.format, own.node)
 	if own.past != "" {
 		text = fmt.Appendf(text, pastText, own.past)
 	}
-	err := writeWhole(fsys, dir, formatName, text)
+	return text
+}
+
+func writeFormat(fsys disk.FS, dir string, own identity) error {
+	err := writeWhole(fsys, dir, formatName, own.text())
 	if err != nil {
 		return notWritable(dir, err)
 	}

@@ -38,7 +38,6 @@ import (
 	"amqpd/internal/broker/timer"
 	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/meta"
-	"amqpd/internal/message"
 	"amqpd/internal/plumbing/budget"
 	"amqpd/internal/plumbing/steady"
 	"amqpd/internal/rabbitmq/generation"
@@ -206,7 +205,6 @@ func Open(o Options) (*Broker, error) {
 	b.store, err = store.Open(store.Options{
 		Dir: o.DataDir, Sync: o.Sync, SegmentSize: o.SegmentSize, TransientMemory: o.TransientMemory,
 		DiskLeft: o.DiskLeft, Log: o.Log, OnDamage: markDataLoss, Durable: b.durable, Space: b.spaceChanged, Fatal: o.Fatal, FS: o.FS,
-		Extended: message.HasTrailer,
 	})
 	if err != nil {
 		return nil, err

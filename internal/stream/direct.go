@@ -90,12 +90,6 @@ func (m *mover) steer(l *Log, now time.Time) (waits bool) {
 }
 
 func (m *mover) startDirect(l *Log, g *segment) error {
-	if !m.upgraded {
-		if err := m.s.store.UseDirectRecords(); err != nil {
-			return err
-		}
-		m.upgraded = true
-	}
 	f, err := m.s.files.open(l.number, g)
 	if err == nil {
 		l.direct.Store(f)

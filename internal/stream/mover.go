@@ -73,17 +73,16 @@ type mover struct {
 	kicks  chan struct{}
 	failed atomic.Bool
 
-	active   map[*Log]struct{} // logs to visit at each tick
-	held     int               // files with unsynced writes
-	maxHeld  int
-	syncing  []*Log    // logs whose writes are to be synced
-	retryAt  time.Time // no write before this, after a shortage
-	splitAt  time.Time // no split before this, after one has failed
-	short    bool      // a shortage was logged, and no sync has succeeded since
-	direct   int       // logs that write directly
-	upgraded bool      // the data directory's format allows that
-	burst    int64     // bytes that may be synced at once; see pace
-	doomed   []doomed
+	active  map[*Log]struct{} // logs to visit at each tick
+	held    int               // files with unsynced writes
+	maxHeld int
+	syncing []*Log    // logs whose writes are to be synced
+	retryAt time.Time // no write before this, after a shortage
+	splitAt time.Time // no split before this, after one has failed
+	short   bool      // a shortage was logged, and no sync has succeeded since
+	direct  int       // logs that write directly
+	burst   int64     // bytes that may be synced at once; see pace
+	doomed  []doomed
 	saver
 
 	reader store.Reader

@@ -14,7 +14,6 @@ import (
 
 	types "amqpd/internal/message/amqp10"
 	"amqpd/internal/protocol/amqp10/frame"
-	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -402,16 +401,10 @@ func TestAlarmClosesOnlyTheWindow(t *testing.T) {
 
 func TestBytesSurviveACrashAndABackup(t *testing.T) {
 	t.Parallel()
-	held := append([]string{"--hold-upgrade=true"}, flags...) // otherwise a node has the latest format from its start
-	n, restored := amqpd.StartAt(t, mixed.EmptyData(t), held...), amqpd.StartAt(t, mixed.EmptyData(t), held...)
+	n, restored := amqpd.Start(t, flags...), amqpd.Start(t, flags...)
 	archive := filepath.Join(t.TempDir(), "backup")
-	hasFormat := func(data string) bool {
-		text, _ := os.ReadFile(filepath.Join(data, "FORMAT"))
-		return strings.Contains(string(text), "format 6")
-	}
 	c, subscription := dial(t, n), named("s", from(lasting(topic("t", "z = 'x' OR JMSType = 'subject'"))))
 	c.attach(subscription).detach(false)
-	same(t, hasFormat(n.Data()), false)
 	c.attach(to("t", "topic")).accepted(durable, odd)
 	n.Kill()
 	n.Restart()
@@ -420,7 +413,6 @@ func TestBytesSurviveACrashAndABackup(t *testing.T) {
 			t.Fatal(out)
 		}
 	}
-	same(t, hasFormat(n.Data()) && hasFormat(restored.Data()), true)
 	same(t, bytes.HasSuffix(dial(t, restored).attach(subscription).get().encoded, odd), true)
 }
 

@@ -28,14 +28,8 @@ type node struct {
 
 // start opens a broker on a disk.
 func start(t testing.TB, drive disk.FS, sync store.SyncMode) (*node, error) {
-	return startHeldOrFinal(t, drive, sync, false)
-}
-
-// startHeldOrFinal is start, with the choice of a held upgrade. Only then does the directory's format rise step by step.
-func startHeldOrFinal(t testing.TB, drive disk.FS, sync store.SyncMode, held bool) (*node, error) {
 	b, err := broker.Open(broker.Options{
-		HoldUpgrade: held,
-		NodeName:    "amqpd@test", DataDir: "data", FS: drive, Sync: sync, SegmentSize: segmentSize, LoopbackUsers: []string{},
+		NodeName: "amqpd@test", DataDir: "data", FS: drive, Sync: sync, SegmentSize: segmentSize, LoopbackUsers: []string{},
 		PasswordHashing: meta.HashSHA256, HandshakeTimeout: timeout, // a cheap hash: the test logs in once per image
 	})
 	if err != nil {

@@ -1,11 +1,12 @@
 package powercut
 
 import (
-	"errors"
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,9 +75,6 @@ func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string
 	random := rand.New(rand.NewPCG(seed, 2))
 	h := &streamHistory{t: t, filler: filler, ledger: newLedger(), confirmed: map[string]moment{}, seen: map[streamPlace]sighting{}}
 	last := &image{disk: disk.NewMemoryFS()}
-	if filler > 0 {
-		writeOldFormat(t, last.disk)
-	}
 	for run := 0; run < runs && !t.Failed(); run++ {
 		var images []*image
 		c := &cutter{ledger: h.ledger, disk: last.disk, random: random, every: 25, onImage: func(i *image) { images = append(images, i) }}
@@ -84,11 +82,17 @@ func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string
 		if forgets != nil {
 			drive = &forgetfulFS{last.disk, forgets}
 		}
-		n := h.start(&disk.FaultyFS{FS: drive, Before: c.before})
+		var busy atomic.Bool
+		n := h.start(&disk.FaultyFS{FS: drive, Before: func(op disk.Op) error {
+			if filler > 0 && !busy.Load() && isDirectSync(op) {
+				busy.Store(true)
+			}
+			return c.before(op)
+		}})
 		next := h.forgetAfter(last.at.from)
 		stop := h.load(n, run, next)
 		if filler > 0 {
-			must.Eventually(t, "the format for busy streams", func() bool { return strings.Contains(string(last.disk.Content(formatFile)), "format 5") })
+			must.Eventually(t, "a stream is busy", busy.Load)
 		}
 		<-c.arm(8)
 		last = c.last(int(seed+uint64(run)) % len(choices))
@@ -100,23 +104,8 @@ func cutStreams(t testing.TB, seed uint64, runs, filler int, forgets func(string
 	}
 }
 
-const formatFile = "data/FORMAT"
-
-// writeOldFormat makes an empty disk look like that of an earlier release. A new directory would have the latest format at
-// once, and nothing would show when a stream becomes busy.
-func writeOldFormat(t testing.TB, drive disk.FS) {
-	f, err := drive.Create(formatFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = f.WriteAt([]byte("amqpd data directory, format 2\n"), 0)
-	if err := errors.Join(err, f.Sync(), f.Close(), drive.SyncDir("data")); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (h *streamHistory) start(drive disk.FS) *node {
-	n, err := startHeldOrFinal(h.t, drive, store.SyncAlways, h.filler > 0)
+	n, err := start(h.t, drive, store.SyncAlways)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -298,4 +287,10 @@ func (h *streamHistory) audit(n *node, stream string, i *image) map[string]bool 
 		}
 	}
 	return has
+}
+
+// isDirectSync reports whether op makes the direct records of a busy stream durable. No client can see those, but only they make
+// the store's committer sync a file of a stream.
+func isDirectSync(op disk.Op) bool {
+	return op.Kind == disk.OpSync && strings.Contains(string(debug.Stack()), "flushOutside")
 }
