@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"slices"
 	"strings"
 	"time"
 
@@ -177,18 +176,4 @@ func (s *Server) askToForget(ctx context.Context) (status int, reason string, er
 		told.Reason = answer.Status
 	}
 	return answer.StatusCode, told.Reason, nil
-}
-
-// membersBefore060 names the members that run a release before 0.6.0. The first three releases report 0.1.0 or 0.1.0-dev.
-func (s *Server) membersBefore060() (names []string) {
-	group := s.broker.Cluster()
-	if group == nil {
-		return nil
-	}
-	for _, member := range group.Members() {
-		if slices.Contains([]string{"0.1.0", "0.1.0-dev", "0.4.0", "0.5.0"}, member.Version) {
-			names = append(names, member.Name)
-		}
-	}
-	return names
 }

@@ -74,14 +74,12 @@ func (a *announcer) Store(changes map[string]*webhook.Record) bool {
 	if !a.s.mayStoreRecords() {
 		return false
 	}
-	b, exposed := a.s.broker, a.s.exposesRecords()
+	b := a.s.broker
 	var batch meta.Batch
 	for id, record := range changes {
 		name := meta.AnnouncedPrefix + id
 		_, stored := b.Definitions().GlobalParameter(name)
 		switch {
-		case record != nil && exposed:
-			batch.Commands = append(batch.Commands, putFindingRecord(name, record.Anonymous()))
 		case record != nil:
 			batch.Commands = append(batch.Commands, putFindingRecord(name, record))
 		case stored:

@@ -38,7 +38,7 @@ func (r *queueRecord) update(added []uint64) {
 	switch commands := r.store(view, *r.ids.Load()); {
 	case len(commands) == 0:
 		r.settled = view
-	case r.s.mayStoreRecords() && !r.s.exposesRecords():
+	case r.s.mayStoreRecords():
 		_ = r.s.broker.Apply(meta.Batch{Commands: commands}) // the next round tries again
 	}
 }

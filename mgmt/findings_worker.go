@@ -64,6 +64,3 @@ func (s *Server) hasMajority() bool {
 func (s *Server) mayStoreRecords() bool {
 	return s.hasMajority() && s.broker.Alarms()&broker.AlarmDisk == 0
 }
-
-// exposesRecords reports whether a member runs a release that lists and exports the records like other parameters.
-func (s *Server) exposesRecords() bool { return len(s.membersBefore060()) > 0 }

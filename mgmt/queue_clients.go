@@ -72,20 +72,6 @@ func (u queueUses) of(connection string) *queueClient {
 	return x
 }
 
-// addPublishers finds a queue's publishers among those of all queues, which is all that a node of 0.4.0 tells.
-func (u queueUses) addPublishers(all *nodes.All, queue uint64) {
-	all.Look(nodes.Publishers)
-	for p := range all.EachPublisher {
-		if i := slices.Index(p.Queues, queue); i >= 0 {
-			x := u.of(p.Connection)
-			x.publishes = true
-			if i < len(p.Rates) {
-				x.publishRate = p.Rates[i]
-			}
-		}
-	}
-}
-
 // addConsumers adds those of a queue.
 func (u queueUses) addConsumers(all *nodes.All, q *meta.Queue) {
 	for _, k := range all.QueueConsumers(q.Vhost, q.Name) {
@@ -117,11 +103,8 @@ func (u queueUses) takeRows(rows []*queueClient, node string, listed []broker.Qu
 
 // queueClients asks all nodes who publishes to a queue and who takes its messages.
 func (c *call) queueClients(q *meta.Queue) *queueClients {
-	byNode, complete := c.s.broker.AllQueueClients(q.ID)
+	byNode := c.s.broker.AllQueueClients(q.ID)
 	uses := queueUses{}
-	if !complete {
-		uses.addPublishers(c.s.nodes, q.ID)
-	}
 	uses.addConsumers(c.s.nodes, q)
 	var rows []*queueClient
 	var closed []broker.ClosedPublishers

@@ -3,7 +3,6 @@ package mgmt
 import (
 	"encoding/json"
 	"errors"
-	"slices"
 
 	"amqpd/amqp"
 	"amqpd/internal/broker"
@@ -103,12 +102,8 @@ func (c *call) queueAndAgent() (*meta.Queue, *broker.Agent, error) {
 // deleteQueue handles DELETE /api/queues/{vhost}/{queue}.
 func deleteQueue(c *call) error {
 	if c.query("strict") == "true" {
-		if c.query("if-empty") != "true" { // a leader of an earlier release ignores strict
+		if c.query("if-empty") != "true" {
 			return badRequest("strict=true needs if-empty=true.")
-		}
-		q, err := c.queue()
-		if err == nil && slices.Contains(c.s.membersBefore060(), c.s.nodes.NodeOf(q)) {
-			return badRequest("The queue's node is not upgraded, and would discard unacknowledged messages despite strict=true.")
 		}
 		return onQueueNode(deleteEmptyQueue)(c)
 	}

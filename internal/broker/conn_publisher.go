@@ -29,7 +29,7 @@ func (c *conn) countPublish(r *route, queues []*queueRef) {
 type PublisherView struct {
 	Connection string
 	Queues     []uint64  // IDs, possibly of deleted queues
-	Rates      []float64 // messages per second to each; empty from a node of an earlier release
+	Rates      []float64 // messages per second to each
 }
 
 // EachPublisher calls f for every connection that has published to a queue, until f returns false. The

@@ -30,12 +30,11 @@ const (
 	queueClientsTimeout = 300 * time.Millisecond
 )
 
-// AllQueueClients returns the clients of the queue with an ID by node name. The result is not complete if a node does
-// not answer.
-func (b *Broker) AllQueueClients(id uint64) (byNode map[string]QueueClients, complete bool) {
-	byNode, missing := peer.AskAllOften[QueueClients](b.node, serviceQueueClients, queueClientsTimeout, id)
+// AllQueueClients returns the clients of the queue with an ID by node name. It lacks the nodes that do not answer.
+func (b *Broker) AllQueueClients(id uint64) map[string]QueueClients {
+	byNode, _ := peer.AskAllOften[QueueClients](b.node, serviceQueueClients, queueClientsTimeout, id)
 	byNode[b.NodeName()] = b.QueueClients(id)
-	return byNode, len(missing) == 0
+	return byNode
 }
 
 // QueueClients returns this node's clients of the queue with an ID.

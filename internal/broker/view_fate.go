@@ -77,7 +77,7 @@ func (v *QueueView) Discarded() Discards {
 	if v.Discards != nil {
 		return *v.Discards
 	}
-	return Discards{All: v.discardCounts()} // zero, unless the leader is of an earlier release
+	return Discards{All: v.discardCounts()}
 }
 
 func (c *QueueCounts) discardCounts() DiscardCounts {

@@ -20,10 +20,10 @@ type NodeView struct {
 	Uptime  time.Duration
 	DataDir string
 
-	NetTickTime     time.Duration // Options.NetTickTime; 0 from an earlier release
-	RabbitMQVersion string        // announced to clients; "" from an earlier release
+	NetTickTime     time.Duration // Options.NetTickTime
+	RabbitMQVersion string        // announced to clients
 
-	Clock     time.Time     // the steady time, which timers use; zero from an earlier release
+	Clock     time.Time     // the steady time, which timers use
 	ClockStep time.Duration // how far the wall clock is ahead of Clock
 
 	Processors int // GOMAXPROCS

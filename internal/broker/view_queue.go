@@ -125,7 +125,7 @@ type QueueState struct {
 	// LettersWithoutExchange counts the dead letters that wait until the queue gets a dead-letter exchange again.
 	LettersWithoutExchange int `json:",omitempty"`
 
-	StuckLetters *StuckLetters `json:"-"` // nil unless dead letters wait for a retry; a leader of 0.8.0 sends none
+	StuckLetters *StuckLetters `json:"-"` // nil unless dead letters wait for a retry
 
 	ReadError string `json:",omitempty"` // why the queue waits for the disk, if reads fail
 
@@ -144,7 +144,7 @@ type QueueState struct {
 	IgnoredPrefetch        int             `json:"-"` // no-ack consumers that have asked for a prefetch limit
 	WithoutHeartbeats      int             `json:"-"` // consumers on the leader's node that hold messages and have heartbeats off
 
-	// These name the clients behind the fields above. A leader of 0.7.0 sends none of them.
+	// These name the clients behind the fields above.
 	LastConsumer ClientIdentity `json:"-"` // the one that left at ConsumerLeft
 	LastRejecter ClientIdentity `json:"-"` // the last that has rejected a message without requeueing it
 	Rejections   []RejectionRun `json:"-"`

@@ -30,13 +30,5 @@ func describeClient(role string, c broker.ClientIdentity) string {
 	return "the " + role + " " + quoted(c.Name) + " (user " + quoted(c.User) + ")"
 }
 
-// orUser completes an identity with the user's name, which is all that a leader of 0.7.0 reports.
-func orUser(c broker.ClientIdentity, user string) broker.ClientIdentity {
-	if c.User == "" {
-		c.User = user
-	}
-	return c
-}
-
 // sentence returns the words for a client as the start of a sentence.
 func sentence(who string) string { return strings.ToUpper(who[:1]) + who[1:] }

@@ -70,7 +70,7 @@ func (q *Queue) adviseRestart(f *Finding) {
 			return summary, "Check that " + job + " runs and keeps up. It last emptied the queue with basic.get " + duration(q.since(polled.Emptied)) + " ago. " + rest
 		})
 	case q.ConsumerLeft != 0:
-		f.naming("consumer", orUser(q.LastConsumer, q.LastConsumerUser), func(consumer string) (string, string) {
+		f.naming("consumer", q.LastConsumer, func(consumer string) (string, string) {
 			return summary, "Start " + consumer + ". It left " + duration(q.since(q.ConsumerLeft)) + " ago. " + rest
 		})
 	case q.hadConsumer():

@@ -43,7 +43,7 @@ func redelivery(q *Queue) *Finding {
 	summary := "Redelivery loop: one message was returned at least " + plural(l.Returns, "time") + " in " + duration(elapsed(l.First, l.Last))
 	bounded := (q.Kind == "quorum" && q.DeliveryLimit >= 0) || q.settings().DeliveryLimit >= 0 || q.settings().Retry.On
 	f := kindRedelivery.found(either(bounded, Warning, Critical), "", "").showing("consumers")
-	f.naming("consumer", orUser(l.By, l.User), func(consumer string) (string, string) {
+	f.naming("consumer", l.By, func(consumer string) (string, string) {
 		cause := either(l.Closed, "Its consumer’s channel or connection ends before the message is acknowledged.", "A consumer requeues it.")
 		return summary, cause + " Check the log of " + consumer + ", which returned it last, and look for the redelivered message on the Messages page. " +
 			either(bounded, "The queue’s retries or delivery limit apply.", q.loopRemedy())
@@ -128,7 +128,7 @@ func stuckHolders(q *Queue) *Finding {
 		kind, advice = kindHeld, "A consumer that never acknowledges keeps receiving messages. A prefetch limit caps how many it holds."
 	}
 	h := q.Holders
-	if h == nil || h.SilentSince == 0 { // as from a leader of 0.7.0
+	if h == nil || h.SilentSince == 0 {
 		return kind.found(Warning, noProgress, "The clients that hold them are overdue, so check their logs. "+advice).showing("holders")
 	}
 	role, client, others := "consumer", h.Worst, h.Consumers-1+min(h.Gotten, 1)

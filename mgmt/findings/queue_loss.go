@@ -43,11 +43,6 @@ func (q *Queue) loss() (summary, reason string) {
 	if percent < heavyLoss {
 		return "", ""
 	}
-	if reason == "" { // a leader of 0.4.0 gives none, and counts only these
-		reason = slices.MaxFunc([]string{"expired", "maxlen", "refused"}, func(a, b string) int {
-			return cmp.Compare(countOf(d.All, a), countOf(d.All, b))
-		})
-	}
 	return fmt.Sprintf("%d %% of recent messages %s", percent, losses[reason].fate), reason
 }
 

@@ -53,7 +53,7 @@ type answer struct {
 type gone struct {
 	Vhosts, Connections, Channels, Consumers, Publishers, StreamPublishers, Subscriptions, Refusals []string
 
-	Exchanges []string // see exchangeName.encode; none from release 0.6.0
+	Exchanges []string // see exchangeName.encode
 }
 
 // queueState is the state of a queue that only its leader knows.
@@ -65,7 +65,7 @@ type queueState struct {
 	Head uint64 // timestamp of the first message, in seconds; set only if heads was wanted
 	Has  bool   // Head is valid
 
-	Epoch uint32 // of the queue's placement; 0 from a node of an earlier release
+	Epoch uint32 // of the queue's placement
 
 	round uint64 // when this node received it; see All.VisitQueues
 }

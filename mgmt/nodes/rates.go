@@ -10,7 +10,7 @@ type Rates map[string]float64
 
 // ClientRates has the rates of a node's connections and channels, by their names. Idle clients are left out. It is immutable.
 type ClientRates struct {
-	Known                 bool // false from a node before 0.8.0, and from one that takes no samples
+	Known                 bool // false from a node that takes no samples
 	Connections, Channels map[string]Rates
 }
 

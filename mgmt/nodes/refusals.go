@@ -6,7 +6,7 @@ import (
 	"amqpd/internal/protocol/refusal"
 )
 
-// Refusals returns the recent refusals of all running nodes, in no order. A node of release 0.5.0 reports none.
+// Refusals returns the recent refusals of all running nodes, in no order.
 func (a *All) Refusals() []refusal.Row {
 	rows := a.own.Refusals().Rows()
 	index := make(map[string]int, len(rows))

@@ -35,12 +35,6 @@ type Record struct {
 // keys returns the keys of the sightings that keep the record open.
 func (r *Record) keys() []string { return append([]string{r.ID}, r.Problems...) }
 
-// Anonymous returns the record without what it says of a tenant.
-func (r Record) Anonymous() Record {
-	r.Vhost, r.Name, r.User, r.Summary = "", "", "", r.Kind+" "+r.ID
-	return r
-}
-
 // Host is the node of a Notifier.
 type Host interface {
 	State() State

@@ -19,7 +19,7 @@ type Loop struct {
 	First, Last int64
 	Gap         int64    // between the last two returns
 	User        string   // of the last client
-	By          Identity // that client; a node of 0.7.0 sends only User
+	By          Identity // that client
 	Closed      bool     // that client closed its channel or connection, and did not requeue the message
 	Size        uint32   // of the message's body
 }

@@ -37,7 +37,7 @@ type Discards struct {
 	All          Counts
 	DeadLettered Counts // the part of All
 
-	// These are numbers of messages, weighted by their age at the time At. A node of 0.4.0 sends only the first two.
+	// These are numbers of messages, weighted by their age at the time At.
 	Lost, Consumed float64
 	ByReason       [len(Reasons)]float64 // the parts of Lost, and the duplicates
 	Unrouted       float64               // the part of Lost for which the dead-letter exchange had no queue

@@ -26,7 +26,7 @@ type Unroutable struct {
 	Key             []byte
 	Client          Client
 	Count           uint64 // since it entered the list
-	First, Last     int64  // unix ms; a node of 0.6.0 sends no First
+	First, Last     int64  // unix ms
 	Returned        bool   // the last one was mandatory
 	FormerQueue     string // where a binding that was removed would have routed the key, or ""
 	// SubscriberLeft is when the exchange last lost a subscriber that is meant to come and go, such as an exclusive queue.
