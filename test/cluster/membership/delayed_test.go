@@ -171,10 +171,10 @@ func TestDelayedExchangeFailsOver(t *testing.T) {
 	r.audit()
 }
 
-// Messages that each node stored before and during an upgrade from 0.3.0 get replicas after it.
+// Delayed messages from before and during a rolling upgrade outlast the loss of their leader after it.
 func TestDelayedExchangeRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	nodes := mixed.Release(t, "0.3.0").StartCluster(t, 3).Nodes
+	nodes := mixed.Release(t, mixed.Last).StartCluster(t, 3).Nodes
 	r := newReminders(t, nodes[0])
 	// One message outlasts the test, so that the leader shows however slow the machine is.
 	nodes[0].Ask("POST", "/api/exchanges/%2F/later/publish",

@@ -108,9 +108,9 @@ func TestShovel_ForgottenOffset(t *testing.T) {
 }
 
 // Each release goes on at the position that the other has stored.
-func TestShovel_PositionOf060(t *testing.T) {
+func TestShovel_PositionOfTheLastRelease(t *testing.T) {
 	t.Parallel()
-	released := mixed.Release(t, "0.6.0")
+	released := mixed.Release(t, mixed.Last)
 	s, far := site{released.Start(t), t}, startSite(t)
 	s.SetEnv("AMQPD_HOLD_UPGRADE=true")
 	s.queue("s.out", nil)

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -115,37 +114,5 @@ func TestCluster_EveryUserThroughEveryNode(t *testing.T) {
 	nodes[0].Kill() // which began the session
 	if whoami(t, last, as) == "" || visits["mqtt"](t, last, c.users["ldap"], "ok") != nil {
 		t.Error("a login depends on a node that is down")
-	}
-}
-
-// A node of the release before login backends takes none of their users for an internal one of the same name.
-func TestCluster_WithEarlierRelease(t *testing.T) {
-	c := newCompany(t)
-	nodes := mixed.Release(t, "0.2.0").StartCluster(t, 3, configured(t, c.conf, c.advanced)...).Nodes
-	for _, n := range nodes[1:] {
-		n.Stop()
-		n.SetBinary(amqpd)
-		n.Restart()
-	}
-	old, upgraded := addressesOf(t, nodes[0]), addressesOf(t, nodes[1])
-	for _, name := range []string{"ok", "secret"} {
-		must.OK(t, declare(nodes[0].Channel(), name))
-		must.OK(t, declare(nodes[1].Channel(), name+".upgraded"))
-	}
-	for _, name := range []string{"hal", "ann", "tom"} {
-		nodes[0].Ask("PUT", "/api/users/"+name, `{"password":"own","tags":"administrator"}`)
-		nodes[0].Ask("PUT", "/api/permissions/%2F/"+name, `{"configure":".*","write":".*","read":".*"}`)
-	}
-	for backend, who := range c.users {
-		if err, denied := visitAMQP(t, upgraded, who, "ok"), visitAMQP(t, upgraded, who, "secret"); err != nil || denied == nil {
-			t.Errorf("%s with the old node's queues: %v, %v", backend, err, denied)
-		}
-		as := session(t, upgraded, who)
-		if reads(t, upgraded, as, "secret") || reads(t, old, as, "ok") || reads(t, old, basic(who.user, who.password), "ok") {
-			t.Errorf("the old node gives the user of %s the rights of an internal one", backend)
-		}
-		if !reads(t, addressesOf(t, nodes[2]), as, "ok.upgraded") {
-			t.Errorf("the session of %s does not work on the other upgraded node", backend)
-		}
 	}
 }

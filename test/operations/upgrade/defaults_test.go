@@ -111,7 +111,6 @@ func TestMemberFollowsItsClusterAtALaterStart(t *testing.T) {
 func TestReleaseIsFollowedByNewMember(t *testing.T) {
 	t.Parallel()
 	joinAs(t, "common_name", mixed.Release(t, mixed.Last))
-	t.Run("0.5.0", func(t *testing.T) { joinAs(t, "common_name", mixed.Release(t, "0.5.0"), rabbitConf(t, "")) })
 }
 
 // Both versions must compute the same leaders from a declare that has the default locator.

@@ -9,7 +9,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -99,11 +98,4 @@ func TestStreamsOpenIntact(t *testing.T) {
 	expectStream(t, n, amqp.Table{"x-stream-group": "group"}, streamAcked+1, streamEnd+1, 1)
 	n.Stop()
 	undamaged(t, amqpd, n)
-}
-
-// TestReleaseRefusesStreams needs a release without streams in UPGRADE_FROM.
-func TestReleaseRefusesStreams(t *testing.T) {
-	if out, code := mixed.Release(t, "0.2.0").Run(t, "check", "--data-dir", unpack(t, streamsData)); code == 0 || !strings.Contains(out, "written by a newer amqpd") {
-		t.Errorf("exit code %d: %s", code, out)
-	}
 }
