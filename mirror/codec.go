@@ -118,7 +118,7 @@ const (
 	kindWant byte = 1 + iota
 	kindBatch
 	kindSynced
-	kindReceiptBatch // a batch with receipts, which older releases would misread
+	kindReceiptBatch // a batch with receipts
 	kindPiece
 	kindBusy
 	kindStreamWant
@@ -144,7 +144,7 @@ const (
 	partFirst
 	partReceipts
 	partStream // only in answer to a kindStreamWant
-	partLazy   // older releases ignore it, and sync
+	partLazy   // see Part.Lazy
 )
 
 // Append appends the encoding of w to p.

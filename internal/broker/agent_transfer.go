@@ -71,7 +71,7 @@ type TransferView struct {
 	Error    string  // latest error, or ""
 	Started  time.Time
 	Ended    time.Time // zero while the transfer is active
-	// PausedAt is when the transfer was last paused, in unix ms on the clock of queues. A node of 0.8.0 leaves it 0.
+	// PausedAt is when the transfer was last paused, in unix ms on the clock of queues. It is 0 in a record that 0.8.0 has stored.
 	PausedAt int64 `json:",omitempty"`
 }
 

@@ -154,7 +154,7 @@ type workers struct {
 	consumed  timer.Worker[*batch] // tells other nodes which auto-delete queues have had a consumer
 	policies  timer.Worker[*batch] // applies policies that other nodes changed
 	removals  timer.Worker[*batch] // waits for the replicas before it finishes a removal
-	marks     timer.Worker[*batch] // removes the marks of release 0.6.0; see markRemover
+	marks     timer.Worker[*batch] // removes the marks that release 0.6.0 has stored; see markRemover
 }
 
 // Open recovers the data directory and returns a broker that is ready to serve clients.

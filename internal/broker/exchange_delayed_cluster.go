@@ -30,8 +30,7 @@ const (
 	delayedRecordTimeout = 2 * time.Second
 )
 
-// useDelayQueues runs before c is proposed, so that a delayed exchange that c declares has replicas from the
-// start.
+// useDelayQueues runs before c is proposed, so that a delayed exchange that c declares has replicas from the start.
 func (b *Broker) useDelayQueues(c meta.Command) error {
 	put, is := c.(meta.PutExchange)
 	if !is || put.Exchange.Type != exchange.DelayedMessage || b.node.Single() {

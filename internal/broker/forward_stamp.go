@@ -12,8 +12,7 @@ import (
 // process gives to its messages for that queue. A resend has the same stamp, whichever node it goes to,
 // so the queue recognises it by its receipts (mirror/receipts.go).
 //
-// On the wire the stamps follow the queue IDs and are counted with them. They are above all queue IDs, so
-// a node that was rolled back to an older release takes them for deleted queues.
+// On the wire the stamps follow the queue IDs and are counted with them. They are above all queue IDs.
 
 // firstStamp is the lowest stamp.
 const firstStamp = 1 << 63

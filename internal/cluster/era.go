@@ -48,8 +48,8 @@ func (e eraEnd) covers(applied progress, last *raft.Log) bool {
 	return !newer && applied.index <= e.Index && !applied.contradicts(decodeProgress(e.Progress))
 }
 
-// checkEra returns ErrForked if a snapshot is of a later era that lacks changes which this node has. Releases up to 0.6.0
-// do not record the ends of eras, so their snapshots count as lacking some.
+// checkEra returns ErrForked if a snapshot is of a later era that lacks changes which this node has. Snapshots
+// that 0.6.0 or earlier has stored lack the ends of eras, and so count as lacking some.
 func (n *Node) checkEra(snapshot *snapshotHeader) error {
 	var last raft.Log
 	index, err := n.raftLog.LastIndex()

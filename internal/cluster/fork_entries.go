@@ -114,8 +114,8 @@ func (f *fsm) noteTerm(entry *raft.Log) {
 	f.terms[len(f.terms)-1].Last = entry.Index
 }
 
-// checkTerms returns ErrForked if a snapshot is of a history without the last entry that this node has applied. Releases up
-// to 0.6.0 record no terms, so their snapshots prove nothing.
+// checkTerms returns ErrForked if a snapshot is of a history without the last entry that this node has applied. Snapshots
+// that 0.6.0 or earlier has stored lack the terms, and so prove nothing.
 func (n *Node) checkTerms(snapshot *snapshotHeader) error {
 	own := decodeProgress(n.branch.encoded())
 	applied := own.index

@@ -67,7 +67,7 @@ type introduction struct {
 }
 
 // onePort is the Protocol of nodes that offer all services on the Config.Listen port and reconnect
-// with TLS when asked to. A peer with a lower one is too old to be told so by any other means.
+// with TLS when asked to. Release 0.9.0 reads it. A peer with a lower one is refused at once.
 const onePort = 1
 
 // handshakeConn is a connection and the transcript of its handshake.

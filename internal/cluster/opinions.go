@@ -13,7 +13,7 @@ import (
 )
 
 // serviceOpinion is the service on which a member asks another what it sees, before it acts on an
-// observation that may be its own fault. Earlier releases lack it, and so never agree.
+// observation that may be its own fault.
 const serviceOpinion = "opinion"
 
 const (
@@ -45,9 +45,9 @@ type opinion struct {
 	Reached  bool          // the suspect answers
 	Term     uint64        // the member's Raft term
 	Last     uint64        // index of the last entry in its Raft log
-	LastTerm uint64        `json:",omitempty"` // term of that entry, if asked for; releases up to 0.6.0 omit it
+	LastTerm uint64        `json:",omitempty"` // term of that entry, if asked for
 	Voters   []string      `json:",omitempty"` // according to that log; likewise
-	State    NodeState     `json:",omitempty"` // comes with LastTerm; releases up to 0.7.0 omit it
+	State    NodeState     `json:",omitempty"` // comes with LastTerm
 	Leader   string        `json:",omitempty"` // name of the leader that the member follows; likewise
 	Campaign bool          // it is a candidate in an election
 	Eligible bool          // it is able and willing to lead

@@ -92,7 +92,7 @@ func (n *Node) markedProgress(voter raft.ServerID) []byte {
 	return appendCount(b, markIndexKey, itemCount{serial: r.index})
 }
 
-// sentReport returns the report that markedProgress has added. Releases up to 0.6.0 add none.
+// sentReport returns the report that markedProgress has added.
 func sentReport(r *raft.RequestVoteRequest) report {
 	counts := decodeProgress(r.Candidate).members //nolint:staticcheck // see progressTag
 	return report{counts[processKey].serial, counts[markKey].serial, counts[markIndexKey].serial}

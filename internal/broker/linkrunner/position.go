@@ -27,7 +27,7 @@ func (l *LinkRun) Position() json.RawMessage {
 	return l.runner.node.View().LinkPosition(l.positionName())
 }
 
-// SavePosition stores a position, or deletes it for nil. It does nothing until all nodes are upgraded.
+// SavePosition stores a position, or deletes it for nil.
 func (l *LinkRun) SavePosition(value json.RawMessage) error {
 	if value == nil && l.Position() == nil {
 		return nil

@@ -74,8 +74,7 @@ const LimitsParameterName = "limits"
 const ComponentChecked = "internal_checked"
 
 // AppliedPrefix, followed by a name of amqpd apply, names the parameter that says which objects of a virtual host that name
-// owns. Its component is ComponentChecked, because 0.8.0 lists and exports all others. A node of 0.8.0 may take the
-// record for an unused mark and delete it, after which amqpd apply prunes nothing until the file has been applied again.
+// owns. Its component is ComponentChecked, which is neither listed nor exported.
 const AppliedPrefix = "applied_"
 
 // RuntimeParameters iterates over the parameters of a virtual host as RabbitMQ lists them: those from

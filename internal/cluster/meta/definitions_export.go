@@ -256,7 +256,7 @@ func exportUser(u *User) any {
 
 // exportVhost writes the fields that are set, and repeats them in metadata. RabbitMQ reads the default queue type and the
 // protection only there. An import takes an empty description or list of tags as a change, so only a protected virtual host
-// has those, as in 0.6.0. Limits are exported as parameters.
+// has those. Limits are exported as parameters.
 func (x *exporter) exportVhost(v *Vhost) any {
 	defaultType := cmp.Or(v.DefaultQueueType, x.defaultType)
 	metadata := map[string]any{}

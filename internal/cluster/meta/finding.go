@@ -12,7 +12,7 @@ const (
 )
 
 // StandbyPrefix begins the name of the global parameter that holds the last report of a standby. The standby's ID follows.
-// It begins with ImportRecordPrefix so that 0.8.0 neither lists nor exports it.
+// It begins with ImportRecordPrefix so that it is neither listed nor exported.
 const StandbyPrefix = ImportRecordPrefix + "standby_"
 
 // IsFindingRecord reports whether a global parameter holds a record about a finding, or a standby's report, from which

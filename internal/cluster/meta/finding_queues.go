@@ -9,12 +9,11 @@ import (
 )
 
 // attendedPrefix, followed by a page number, names a global parameter that lists the IDs of durable queues that have had a
-// consumer. It begins with AnnouncedPrefix so that 0.6.0 neither lists nor exports it. The value is a JSON array, which
+// consumer. It begins with AnnouncedPrefix so that it is neither listed nor exported. The value is a JSON array, which
 // FindingRecords skips.
 const attendedPrefix = "internal_announced_attended_"
 
 // mirroredPrefix is like attendedPrefix, for the durable queues that have lost their replicas to a change of policies.
-// Release 0.7.0 skips these parameters for the same reasons.
 const mirroredPrefix = "internal_announced_mirrored_"
 
 // idsPerPage is the range of queue IDs in one parameter. It bounds the write for one more queue.

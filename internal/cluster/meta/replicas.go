@@ -30,8 +30,7 @@ func (w *Wish) code(c *coder) {
 // groupSize is the default number of replicas of a quorum queue or stream.
 const groupSize = 3
 
-// ReplicatedArgument gives a classic queue groupSize replicas, unless a policy has a ha-mode for it. Nodes of 0.4.0 ignore it,
-// so it may be set only when all are upgraded.
+// ReplicatedArgument gives a classic queue groupSize replicas, unless a policy has a ha-mode for it.
 const ReplicatedArgument = "x-amqpd-replicated"
 
 // replicasArgument carries a node's default number of replicas in a PutQueue. The queue does not keep the argument: the number

@@ -16,7 +16,7 @@ import (
 //	count u16, each: packet ID u16, message number u64             deliveries that wait for a PUBCOMP
 //	to the end, each: name (length u16, bytes), options u8, identifier u32     shared subscriptions
 //
-// Items of the last list with an empty name, which 0.5.0 skips, have the checksums of the first list as their identifiers.
+// Items of the last list with an empty name have the checksums of the first list as their identifiers.
 const stateFormat = 1
 
 // stateRefresh is how often a connection stores its state at least. The state outlasts the session's expiry

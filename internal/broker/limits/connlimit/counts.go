@@ -49,7 +49,7 @@ func LimitsOf(view *meta.View, who Client) Counts {
 	return most
 }
 
-// request is a Client with what earlier releases lack.
+// request is a Client as it goes to another node.
 type request struct {
 	Vhost, User, Container string
 	KeepShare              bool // otherwise the node gives up its share of the user's channels

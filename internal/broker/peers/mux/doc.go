@@ -29,7 +29,7 @@
 //
 // # Why not hashicorp/yamux
 //
-// Its window is fixed, and a stream keeps its buffer after use. Version 0.1.2 carried 11 MB/s over a
+// Its window is fixed, and a stream keeps its buffer after use. Its version 0.1.2 carried 11 MB/s over a
 // round trip of 20 ms with its default window, and kept 8 MB per stream with a window of 4 MiB. Its
 // Close blocks while the peer is frozen.
 package mux

@@ -11,7 +11,7 @@ import (
 )
 
 // generationPrefix and its generation's name are listed among a node's features, unless that is the oldest. That way
-// every member knows the generation of every other, even of one that is down or of an earlier release.
+// every member knows the generation of every other, even of one that is down.
 const generationPrefix = "rabbitmq-generation-"
 
 // FeaturesIn returns the features with which a node of a generation registers.

@@ -78,8 +78,7 @@ type Notice struct {
 	Body []byte
 }
 
-// SentBack returns a NoticeNotLeader that only asks for the method again: the queue need not have moved. Earlier releases
-// ignore its body.
+// SentBack returns a NoticeNotLeader that only asks for the method again: the queue need not have moved.
 func SentBack() Notice { return Notice{ID: NoticeNotLeader, Body: []byte{1}} }
 
 // IsSentBack reports whether body is that of SentBack.

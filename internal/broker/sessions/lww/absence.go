@@ -4,8 +4,7 @@ package lww
 // It applies once to deletions of a value, and once to deletions that found none. Only tests change it.
 var spareTombstones = 4096
 
-// Absence identifies a period in which a node has exchanged no record with some members. The zero value is none, and
-// is what release 0.6.0 sends.
+// Absence identifies a period in which a node has exchanged no record with some members. The zero value is none.
 type Absence struct {
 	Members uint64 // hash of all members and of the absent ones
 	Since   Mark   // the node's process, and the number of the sweep that began the period
