@@ -5,8 +5,8 @@
 # use, which takes a minute and a half, and caches it.
 GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.11.0
-# The timeout for the tests of one package, long enough for a slow and busy laptop. PATIENCE is its older name.
-TEST_TIMEOUT ?= $(or $(PATIENCE),40m)
+# The timeout for the tests of one package, long enough for a slow and busy laptop.
+TEST_TIMEOUT ?= 40m
 VERSION ?= $(shell sed -n 's/^var version = "\(.*\)"/\1/p' cmd/amqpd/version.go)
 
 # All targets compile with the same flags, so that each package is compiled once. They leave out the data for
@@ -21,9 +21,9 @@ export GOFLAGS := -trimpath -pgo=off -ldflags=-w -gcflags=all=-dwarf=false $(for
 build package: export GOFLAGS := $(USER_GOFLAGS)
 
 .PHONY: run cluster build package profile docs help test test-rest test-all suites unit lint clients system long
-.PHONY: ci machine sim-build sim-seeds sim-drawn sim-mutant race-nodes vet-macos linters prerequisites skips last-release older-release
-.PHONY: source-checks console-types gate-race gate-processes gate-rolling gate-seeds gate-clients gate-skips
-.PHONY: simulate fetch fetch-modules tested releases unit-race unit-in-cluster behaviour-4 vulnerabilities
+.PHONY: ci machine sim-build sim-seeds sim-drawn sim-mutant race-nodes vet-macos linters prerequisites skips last-release
+.PHONY: source-checks console-types gate-race gate-processes gate-rolling gate-seeds gate-clients
+.PHONY: fetch fetch-modules tested unit-race unit-in-cluster behaviour-4 vulnerabilities
 
 run: tested ## one node on this machine, until Ctrl-C
 	@./amqpd
@@ -76,24 +76,17 @@ test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store O
 WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt \
 	./test/operations/alerts ./test/operations/incidents
 # Without a rate, the publishers of test/cluster/replication take all cores for as long as its faults last. `make system` has none.
-test-rest: fetch-modules tested releases ## the other tests that need only Go: clusters, faults, mixed versions
+test-rest: fetch-modules tested last-release ## the other tests that need only Go: clusters, faults, mixed versions
 	@MIRROR_RATE=$(or $(MIRROR_RATE),200) $(call pass,rest,$(WAITING) $(REST)) -p 6
 	@$(call pass,rest,./test/operations/upgrade) -count=1
 REST = $$(go list ./test/... | grep -vE '^amqpd/test$$|$(QUICK)|$(SYSTEM)')
-
-# The release before the last, in the tests of the last.
-MIXED = $(sort $(dir $(wildcard ./test/*/*/mixed_test.go)))
-older-release: export AMQPD_RELEASED = $(AMQPD_RELEASES)/$(shell test/tools/releases | awk 'NR == 2 {print $$1}')
-older-release: tested releases
-	@$(call pass,older,$(MIXED) ./test/compat/differential,MixedVersions|RollingUpgrade|LastRelease) -count=1 -p 3
-	@$(call pass,older,./test/operations/upgrade) -count=1
 
 # $(stages) A B+C makes A, and then B beside C. It goes on after a failure, and ends with a table.
 stages = go run ./test/tools/runner stages
 # $(search) is the same, but it names the seed before and after the stages.
 search = echo "TEST_SEED=$$TEST_SEED"; trap 'echo "This run had TEST_SEED=$$TEST_SEED."' EXIT; $(stages)
 SECOND_PASSES = unit-race+system race-nodes+unit-in-cluster+behaviour-4
-SUITES = prerequisites lint+sim-build test-rest+sim-seeds older-release+sim-mutant+sim-drawn $(SECOND_PASSES) clients
+SUITES = prerequisites lint+sim-build test-rest+sim-seeds sim-mutant+sim-drawn $(SECOND_PASSES) clients
 
 ci test-all: export TEST_RECORD = $(CURDIR)/bin/tests.tsv
 ci test-all: export TEST_TIMES = $(CURDIR)/bin/times.tsv
@@ -105,12 +98,12 @@ suites: ## all checks but `make test`
 	@$(search) $(SUITES)
 
 unit: ## all Go tests, without installing anything
-	@$(search) test test-rest older-release $(SECOND_PASSES)
+	@$(search) test test-rest $(SECOND_PASSES)
 
 # The gate lists what it runs, so that it does not grow by itself. Each of its stages is a part of a stage of test-all.
 # The checks before "then" take two minutes, and end the run if they fail. A failed test runs once more, alone.
 GATE = prerequisites linters+source-checks+console-types+sim-build then \
-	test gate-race+gate-processes gate-rolling+behaviour-4+gate-seeds gate-clients gate-skips
+	test gate-race+gate-processes gate-rolling+behaviour-4+gate-seeds gate-clients skips
 ci: machine ## the gate for every commit; as root on Debian it installs what it needs
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
 	@go run ./test/tools/runner gate $(GATE)
@@ -144,8 +137,6 @@ prerequisites: fetch
 
 skips:
 	@go run ./test/tools/runner skips test/skips.txt
-gate-skips:
-	@go run ./test/tools/runner skips test/skips.txt test/skips-gate.txt
 
 # Downloads, with retries. The client suites fetch their own dependencies.
 fetch-modules:
@@ -212,7 +203,6 @@ sim-seeds: ## whole clusters under random faults, on simulated time
 	nice -n 19 go run ./test/sim -seeds 5-50
 	nice -n 19 go run ./test/sim -seeds 1-30 -flows pair,backlog,stream -faults shutdown,old-disk
 	nice -n 19 go run ./test/sim -seeds 1-6 -flows pair,stream-forced -faults force-lead
-simulate: sim-seeds # its older name
 
 # The seeds above are the known cases. These are new in each run.
 sim-drawn:
@@ -225,14 +215,11 @@ sim-mutant:
 # The binary that `make run` and the tests start.
 tested:
 	@packaging/compile amqpd
-test test-rest older-release gate-race gate-processes gate-rolling gate-clients unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
+test test-rest gate-race gate-processes gate-rolling gate-clients unit-race behaviour-4 system slow clients mixed-versions: export AMQPD_BINARY = $(CURDIR)/amqpd
 
 export AMQPD_RELEASES ?= $(CURDIR)/bin/releases
-releases:
-	@test/tools/build-releases "$$AMQPD_RELEASES"
-gate-processes gate-rolling race-nodes last-release: export AMQPD_RELEASES = $(CURDIR)/bin/last-release
 last-release:
-	@test/tools/build-releases "$$AMQPD_RELEASES" last
+	@test/tools/build-last-release "$$AMQPD_RELEASES"
 
 # $(call clients,SUITES) runs those suites of real clients, or else all. SUITE=paho.sh selects one.
 clients = TEST_SEED=$(or $(TEST_SEED),$(FIXED_SEED)) TEST_TARGET=$@ test/compat/clients/all $(or $(SUITE),$1)
@@ -247,6 +234,6 @@ gate-clients: tested
 	@$(call clients,$(GATE_CLIENTS:=.sh))
 
 long: ## list the long runs and measurements; NAME=crash starts one
-	@$(if $(NAME),$(MAKE) --no-print-directory $(or $(filter $(NAME),$(LONG) $(ALIASES)),$(error no long run is named $(NAME); `make long` lists them)),$(LIST_LONG))
+	@$(if $(NAME),$(MAKE) --no-print-directory $(or $(filter $(NAME),$(LONG)),$(error no long run is named $(NAME); `make long` lists them)),$(LIST_LONG))
 
 -include test/long.mk

@@ -53,9 +53,8 @@ long.cluster-faults = FAULTS_SECONDS=$(or $(SPAN),600) $(RUN) 4h -run Faults ./t
 long.zones = AMQPD_LONG=1 $(RUN) 1h -p 1 -run Zones ./internal/cluster/meta ./test/cluster/membership
 # NODES nodes that start at the same moment must form one cluster.
 long.cluster-at-once = FORM_NODES=$(or $(NODES),25) go test -count=1 -v -run Forming_AtOnce ./test/cluster/membership
-# Only the tests of `make test-rest` in which a cluster has nodes of this build and of a release.
-long.mixed-versions = $(RUN) 1h -run 'MixedVersions|RollingUpgrade|^TestUpgrade_|EarlierRelease' \
-	$(MIXED) ./test/cluster/federation ./test/operations/logins
+# Only the tests of `make test-rest` in which a cluster has nodes of this build and of the last release.
+long.mixed-versions = $(RUN) 1h -run 'MixedVersions|RollingUpgrade' $(sort $(dir $(wildcard ./test/*/*/mixed_test.go)))
 # Three nodes under a mixed load with churn for SOAK_SECONDS: no message is lost, and nothing grows.
 long.soak = SOAK_SECONDS=$(or $(SOAK_SECONDS),1800) $(RUN) 0 ./test/perf/soak
 # test/protocol/amqp091 on queues that have a replica on another node.
@@ -198,13 +197,8 @@ LONG := $(patsubst long.%,%,$(filter long.%,$(.VARIABLES)))
 .PHONY: $(LONG)
 $(LONG):
 	$(long.$@)
-# Older names.
-ALIASES = sim simulation
-.PHONY: $(ALIASES)
-sim: replication-sim
-simulation: sim-search
 behaviour-mirrored suites-elsewhere slow engines image: tested
-ageing mixed-versions: tested releases
+ageing mixed-versions: tested last-release
 # Speed is measured on the binary as it is shipped.
 TIMED = bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build

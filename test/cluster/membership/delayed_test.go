@@ -174,7 +174,7 @@ func TestDelayedExchangeFailsOver(t *testing.T) {
 // Delayed messages from before and during a rolling upgrade outlast the loss of their leader after it.
 func TestDelayedExchangeRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	nodes := mixed.Release(t, mixed.Last).StartCluster(t, 3).Nodes
+	nodes := mixed.Release(t).StartCluster(t, 3).Nodes
 	r := newReminders(t, nodes[0])
 	// One message outlasts the test, so that the leader shows however slow the machine is.
 	nodes[0].Ask("POST", "/api/exchanges/%2F/later/publish",

@@ -12,7 +12,7 @@ import (
 
 // Publishers, consumers and transactions reach queues on nodes of another version, also after each node was killed.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, mixed.Last, amqpd, 3, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, amqpd, 3, nil, func(t *testing.T, nodes []*node.Node) {
 		c := faults.OnLoopback[*node.Node](t, len(nodes))
 		c.Nodes = nodes
 		s := scenarioOn(t, c, 0)

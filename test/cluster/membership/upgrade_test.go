@@ -16,7 +16,7 @@ func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
 	for _, flags := range [][]string{nil, {"--cluster-encrypt=true"}} { // without a flag, only the upgraded nodes encrypt
 		t.Run(mixed.Last+strings.Join(flags, ""), func(t *testing.T) {
-			s := newScenario(t, mixed.Release(t, mixed.Last), faults.OnLoopback[*node.Node](t, 3), 0, flags...)
+			s := newScenario(t, mixed.Release(t), faults.OnLoopback[*node.Node](t, 3), 0, flags...)
 			for round, n := range s.Nodes {
 				s.load = startLoad(s.Nodes, s.ledger, uint64(round))
 				s.run(time.Second)

@@ -10,7 +10,7 @@ import (
 
 // A shovel that runs on a node of one version is shown, restarted, taken over and deleted by one of another.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, mixed.Last, binary, 2, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, binary, 2, nil, func(t *testing.T, nodes []*node.Node) {
 		home, other := site{nodes[0], t}, site{nodes[1], t}
 		home.queue("s.in", nil) // a shovel runs on the node of its source
 		other.queue("s.out", nil)

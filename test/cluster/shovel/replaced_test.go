@@ -110,7 +110,7 @@ func TestShovel_ForgottenOffset(t *testing.T) {
 // Each release goes on at the position that the other has stored.
 func TestShovel_PositionOfTheLastRelease(t *testing.T) {
 	t.Parallel()
-	released := mixed.Release(t, mixed.Last)
+	released := mixed.Release(t)
 	s, far := site{released.Start(t), t}, startSite(t)
 	s.SetEnv("AMQPD_HOLD_UPGRADE=true")
 	s.queue("s.out", nil)

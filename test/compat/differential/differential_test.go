@@ -27,7 +27,7 @@ func TestThreeNodes(t *testing.T) {
 
 func TestLastRelease(t *testing.T) {
 	t.Parallel()
-	compare(t, single(t, mixed.Release(t, mixed.Last), generation4), single(t, binary, generation4), fromLastRelease, 24)
+	compare(t, single(t, mixed.Release(t), generation4), single(t, binary, generation4), fromLastRelease, 24)
 }
 
 func TestRabbitMQ(t *testing.T) {

@@ -16,16 +16,13 @@ import (
 // Last is the version of the last release.
 const Last = rollback.Release
 
-// Release returns the binary of a version from the directory AMQPD_RELEASES, which test/tools/build-releases fills.
-// AMQPD_RELEASED names another binary for the last release. Without a binary, the test is skipped.
-func Release(t *testing.T, version string) *node.Binary {
+// Release returns the binary of the last release from the directory AMQPD_RELEASES, which test/tools/build-last-release fills.
+// Without a binary, the test is skipped.
+func Release(t *testing.T) *node.Binary {
 	t.Helper()
-	if path := os.Getenv("AMQPD_RELEASED"); path != "" && version == Last {
-		return node.At(path)
-	}
-	path := filepath.Join(os.Getenv("AMQPD_RELEASES"), version)
+	path := filepath.Join(os.Getenv("AMQPD_RELEASES"), Last)
 	if _, err := os.Stat(path); err != nil {
-		t.Skipf("needs release %s, which `make test-rest` builds from the git history", version)
+		t.Skipf("needs release %s, which `make test-rest` builds from the git history", Last)
 	}
 	return node.At(path)
 }
@@ -40,10 +37,10 @@ func EmptyData(t *testing.T) string {
 	return data
 }
 
-// BothWays runs f on two clusters of n nodes that alternate between current and a release. Each
+// BothWays runs f on two clusters of n nodes that alternate between current and the last release. Each
 // version is once that of the first node, so whatever f does between neighbours is done in both directions.
-func BothWays(t *testing.T, release string, current *node.Binary, n int, flags []string, f func(*testing.T, []*node.Node)) {
-	versions := []*node.Binary{Release(t, release), current}
+func BothWays(t *testing.T, current *node.Binary, n int, flags []string, f func(*testing.T, []*node.Node)) {
+	versions := []*node.Binary{Release(t), current}
 	for first, name := range []string{"released first", "current first"} {
 		t.Run(name, func(t *testing.T) {
 			c := current.NewCluster(t, node.Loopback(n), flags...)

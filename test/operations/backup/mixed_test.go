@@ -14,7 +14,7 @@ import (
 
 // A node backs up and restores what a node of another version holds.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, mixed.Last, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
 		const count = 100
 		home, other, file := nodes[0], nodes[1], filepath.Join(t.TempDir(), "backup")
 		fill(t, home, "classic", nil, count, 1000)
@@ -29,7 +29,7 @@ func TestMixedVersions(t *testing.T) {
 		home.Retain("/", map[string]string{"door": "shut"})
 		// A node of the last release would let clients into a half-restored virtual host, so only that release's command restores.
 		run(t, other, 69, args("restore", "--replace", "--yes", file), "use the amqpd binary of the oldest node", "Nothing was changed")
-		out, code := mixed.Release(t, mixed.Last).Run(t, "restore", "--replace", "--yes", file, "--data-dir", other.Data())
+		out, code := mixed.Release(t).Run(t, "restore", "--replace", "--yes", file, "--data-dir", other.Data())
 		if code != 0 || !strings.Contains(out, "301 messages") {
 			t.Fatalf("exit code %d\n%s", code, out)
 		}

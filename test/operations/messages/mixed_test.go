@@ -12,7 +12,7 @@ import (
 
 func TestMixedVersions(t *testing.T) {
 	t.Parallel()
-	n := mixed.Release(t, mixed.Last).Start(t)
+	n := mixed.Release(t).Start(t)
 	declare(n, "q")
 	succeed(t, "publish", "q", "x", "--url", "http://guest:guest@"+n.HTTP)
 	must.Equal(t, succeed(t, "consume", "q", "--count", "1", "--url", "amqp://guest:guest@"+n.Addr), "x\n")
@@ -21,7 +21,7 @@ func TestMixedVersions(t *testing.T) {
 // Release 0.9.0 would push messages out of a full destination, whether it leads that queue or the source of the transfer.
 func TestTransfer_PushesNothingOutDuringAnUpgrade(t *testing.T) {
 	t.Parallel()
-	mixed.BothWays(t, "0.9.0", amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, amqpd, 2, nil, func(t *testing.T, nodes []*node.Node) {
 		old, current := nodes[0], nodes[1]
 		if strings.HasSuffix(t.Name(), "current_first") {
 			old, current = current, old

@@ -59,7 +59,7 @@ func (c *client) retiresOwing() {
 
 func TestFinalize_SingleNode(t *testing.T) {
 	t.Parallel()
-	n := mixed.Release(t, mixed.Last).Start(t)
+	n := mixed.Release(t).Start(t)
 	connect(t, n).prints("Running Nodes", "cluster_status")
 	restartAs(n, amqpd, holdUpgrade)
 	n.Kill()
@@ -87,7 +87,7 @@ func TestFinalize_SingleNode(t *testing.T) {
 // One node with the setting holds all, and any node can finalize.
 func TestFinalize_Cluster(t *testing.T) {
 	t.Parallel()
-	released := mixed.Release(t, mixed.Last)
+	released := mixed.Release(t)
 	cluster := released.StartCluster(t, 3)
 	plain, holder, last := cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]
 	restartAs(plain, amqpd)
@@ -121,7 +121,7 @@ func TestFinalize_Cluster(t *testing.T) {
 // A node with an empty directory joins the hold, so it lasts while the nodes are replaced. Without the setting it ends.
 func TestHold_PassesToNewNodes(t *testing.T) {
 	t.Parallel()
-	cluster := mixed.Release(t, mixed.Last).StartCluster(t, 1)
+	cluster := mixed.Release(t).StartCluster(t, 1)
 	first := cluster.Nodes[0]
 	restartAs(first, amqpd, holdUpgrade)
 	second := cluster.Add(t.TempDir(), "--cluster-expect=never")
@@ -137,7 +137,7 @@ func TestHold_PassesToNewNodes(t *testing.T) {
 // The setting turns off no feature that is on, and promises nothing then.
 func TestHold_ComesTooLate(t *testing.T) {
 	t.Parallel()
-	released := mixed.Release(t, mixed.Last)
+	released := mixed.Release(t)
 	for _, size := range []int{1, 2} {
 		t.Run(fmt.Sprint("upgraded,nodes=", size), func(t *testing.T) {
 			nodes := startNodes(t, released, size)

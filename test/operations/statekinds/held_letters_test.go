@@ -15,7 +15,7 @@ import (
 func TestHeldUpgrade_GoesBackInABacklogOfDeadLetters(t *testing.T) {
 	t.Parallel()
 	const backlog = 5000 // more than a step
-	released := mixed.Release(t, mixed.Last)
+	released := mixed.Release(t)
 	for _, size := range []int{1, 3} {
 		for _, returns := range []bool{false, true} {
 			t.Run(fmt.Sprintf("nodes=%d,upgraded again=%t", size, returns), func(t *testing.T) {

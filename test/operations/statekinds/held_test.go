@@ -50,7 +50,7 @@ func roll(t *testing.T, nodes []*node.Node, binary *node.Binary, owed map[string
 // of state, whichever version has written it.
 func TestHeldUpgrade_GoesBack(t *testing.T) {
 	t.Parallel()
-	released := mixed.Release(t, mixed.Last)
+	released := mixed.Release(t)
 	for _, size := range []int{1, 3} {
 		for _, writer := range []string{"released", "current"} {
 			t.Run(fmt.Sprintf("nodes=%d,state of %s", size, writer), func(t *testing.T) {

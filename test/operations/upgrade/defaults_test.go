@@ -58,7 +58,7 @@ func TestReleaseNodeKeepsItsDefaults(t *testing.T) {
 
 func TestReleaseOpensDirectoryWithRabbitDefaults(t *testing.T) {
 	t.Parallel()
-	release := mixed.Release(t, mixed.Last)
+	release := mixed.Release(t)
 	n := release.Start(t, rabbitConf(t, ""), holdUpgrade)
 	n.Ask(http.MethodPut, "/api/queues/%2F/q", `{"durable":true}`)
 	for _, binary := range []*node.Binary{amqpd, release, amqpd} {
@@ -110,7 +110,7 @@ func TestMemberFollowsItsClusterAtALaterStart(t *testing.T) {
 
 func TestReleaseIsFollowedByNewMember(t *testing.T) {
 	t.Parallel()
-	joinAs(t, "common_name", mixed.Release(t, mixed.Last))
+	joinAs(t, "common_name", mixed.Release(t))
 }
 
 // Both versions must compute the same leaders from a declare that has the default locator.
@@ -118,7 +118,7 @@ func TestReleaseAgreesOnDefaultLocator(t *testing.T) {
 	t.Parallel()
 	c := amqpd.NewCluster(t, node.Loopback(2), rabbitConf(t, "queue_master_locator = min-masters"), "--cluster-expect", "2")
 	current, old := c.Add(t.TempDir()), c.Add(t.TempDir())
-	old.SetBinary(mixed.Release(t, mixed.Last))
+	old.SetBinary(mixed.Release(t))
 	current.Launch()
 	old.Restart()
 	current.AwaitReady()

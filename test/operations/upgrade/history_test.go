@@ -14,7 +14,7 @@ import (
 // The charts of the last release continue after a held upgrade, and ours continue when that upgrade goes back.
 func TestChartsSurviveAHeldUpgradeAndItsRollback(t *testing.T) {
 	t.Parallel()
-	old := mixed.Release(t, mixed.Last)
+	old := mixed.Release(t)
 	const samples = "/api/queues/%2F/orders?lengths_age=600&lengths_incr=5&columns=messages_details"
 	publish := func(n *node.Node) {
 		n.Ask(http.MethodPost, "/api/exchanges/%2F/amq.default/publish",

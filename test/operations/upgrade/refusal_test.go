@@ -56,7 +56,7 @@ func TestFormatIsRaisedWhenTheUpgradeIsFinal(t *testing.T) {
 
 func TestFormatOfMembersIsRaisedWhenTheUpgradeIsFinal(t *testing.T) {
 	t.Parallel()
-	nodes := mixed.Release(t, mixed.Last).StartCluster(t, 2).Nodes
+	nodes := mixed.Release(t).StartCluster(t, 2).Nodes
 	for i, n := range nodes { // the second node holds the upgrade of both
 		n.Stop()
 		n.SetBinary(amqpd)
@@ -89,7 +89,7 @@ func TestLastReleaseRefusesOurDirectory(t *testing.T) {
 	n := amqpd.StartAt(t, unpack(t, lastData+"-stopped.tar.gz"))
 	n.Kill()
 	before := filesOf(t, n.Data())
-	n.SetBinary(mixed.Release(t, mixed.Last))
+	n.SetBinary(mixed.Release(t))
 	n.Launch()
 	n.AwaitLog("written by a newer amqpd")
 	must.Equal(t, n.Wait() != 0, true)

@@ -11,7 +11,7 @@ import (
 // One node of a cluster is upgraded, goes back, and is upgraded again. Each release reads the trail that the other has written.
 func TestTimelineDuringAHeldUpgrade(t *testing.T) {
 	t.Parallel()
-	last := mixed.Release(t, mixed.Last)
+	last := mixed.Release(t)
 	cluster := last.StartCluster(t, 3, holdUpgrade)
 	n := cluster.Nodes[0]
 	change := func(policy string) {

@@ -198,7 +198,7 @@ func TestReleasedDirectoriesOpenIntact(t *testing.T) {
 
 // TestReleaseOpensOurDirectory goes back to the last release after a held upgrade.
 func TestReleaseOpensOurDirectory(t *testing.T) {
-	old := mixed.Release(t, mixed.Last)
+	old := mixed.Release(t)
 	n := amqpd.StartAt(t, mixed.EmptyData(t), append([]string{holdUpgrade}, smallSegments...)...)
 	define(t, n)
 	fill(t, n)

@@ -11,7 +11,7 @@ import (
 
 // Delayed wills, retained messages, takeovers and subscribers with each QoS work between two versions.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, mixed.Last, amqpd, 3, listen, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, amqpd, 3, listen, func(t *testing.T, nodes []*node.Node) {
 		var at []string
 		for _, n := range nodes {
 			at = append(at, addressOf(t, n, "mqtt"))

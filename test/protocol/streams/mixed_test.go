@@ -9,7 +9,7 @@ import (
 
 // A node without a replica publishes, reads, takes turns in a group and asks for offsets through a leader of another version.
 func TestMixedVersions(t *testing.T) {
-	mixed.BothWays(t, mixed.Last, amqpd, 4, listen, func(t *testing.T, nodes []*node.Node) {
+	mixed.BothWays(t, amqpd, 4, listen, func(t *testing.T, nodes []*node.Node) {
 		const count = 1000
 		home, far := addressOf(t, nodes[0], "amqpd@n1"), addressOf(t, nodes[1], "amqpd@n2")
 		dial(t, home).call(create, "alone", uint32(2), "queue-leader-locator", "client-local", "initial-cluster-size", "1")

@@ -94,7 +94,7 @@ func age(t *testing.T, size int, seed uint64) {
 func (r *run) start(size int, held bool) {
 	binary := amqpd
 	if held {
-		binary = mixed.Release(r.t, mixed.Last)
+		binary = mixed.Release(r.t)
 	}
 	if size == 1 {
 		r.nodes = []*node.Node{binary.Start(r.t, flags...)}
