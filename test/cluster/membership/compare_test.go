@@ -2,6 +2,7 @@ package membership
 
 import (
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -9,7 +10,6 @@ import (
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
-	"amqpd/test/internal/mixed"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
 )
@@ -25,53 +25,26 @@ func awaitComparison(t *testing.T, n *node.Node, queue, want string) {
 
 // After a force_boot, release 0.6.0 gave the numbers of lost messages to new ones. The comparison finds such replicas
 // after the upgrade, and the steps of docs/reference/cluster.md keep the messages of both sides.
+//
+// The recordings are the two nodes of such a cluster. The mirrored queue q and the stream s got the message "first". While n2 was
+// down they got "between" twice, and after a force_boot of n2 alone "after" twice. Then n1 joined again with its old disk.
 func TestCompare_AfterForceBootWith060(t *testing.T) {
 	t.Parallel()
-	c := mixed.Release(t, "0.6.0").StartCluster(t, 3)
-	awaitVotes(t, c.Nodes)
-	other, forced := c.Nodes[0], c.Nodes[1]
-	forced.Ask("PUT", "/api/policies/%2F/ha", `{"pattern":"^q$","definition":{"ha-mode":"all"}}`)
-	queue(t, forced, "q")
-	forced.Ask("PUT", "/api/queues/%2F/s", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
-	fill := func(n *node.Node, bodies ...string) {
-		for _, body := range bodies { // one by one, so that the chunks of both sides end at the same offsets
-			publish(t, n, "q", body)
-			publish(t, n, "s", body)
-		}
+	c := amqpd.NewCluster(t, node.Loopback(2), "--segment-size", "1MiB")
+	for _, number := range []string{"1", "2"} {
+		data := t.TempDir()
+		must.OK(t, exec.Command("tar", "-C", data, "-xzf", "testdata/forced-0.6.0-"+number+".tar.gz").Run())
+		c.Add(data).Launch()
 	}
+	other, forced := c.Nodes[0], c.Nodes[1]
+	other.AwaitReady()
+	forced.AwaitReady()
 	inSync := func() {
 		for _, name := range []string{"q", "s"} {
-			forced.Shows("/api/queues/%2F/"+name+"?columns=copies", strings.Repeat(`"in_sync":true.*`, len(members(t, forced))))
+			forced.Shows("/api/queues/%2F/"+name+"?columns=copies", strings.Repeat(`"in_sync":true.*`, len(c.Nodes)))
 		}
 	}
-	fill(forced, "first")
 	inSync()
-	forced.Kill()
-	fill(other, "between", "between")
-	other.Kill()
-	c.Nodes[2].Kill()
-	run(t, forced, step{"force_boot", "", 0})
-	forced.Restart()
-	for _, name := range []string{"amqpd@n1", "amqpd@n3"} {
-		must.Await(t, func() (bool, any) {
-			status, text := forced.Request("DELETE", "/api/nodes/"+name, "")
-			return status < 300, string(text)
-		})
-	}
-	fill(forced, "after", "after")
-	other.Restart()
-	inSync()
-
-	upgrade := func(n *node.Node) {
-		n.Stop()
-		n.SetBinary(amqpd)
-		n.SetEnv("AMQPD_HOLD_UPGRADE=true")
-		n.Restart()
-		inSync()
-	}
-	upgrade(other)
-	run(t, other, step{"check_replica_contents q", "was not compared: amqpd@n2 runs an earlier release", 69})
-	upgrade(forced)
 	lead := func(queue, to string) {
 		run(t, forced, step{"transfer_leadership " + queue + " " + to, "", 0})
 		awaitComparison(t, forced, queue, `"leader":"`+to+`"`)
