@@ -73,5 +73,6 @@ func (c *call) nodeUse(name string, use *broker.DiskUse) value {
 		total += sizes[kind]
 		kinds = append(kinds, m(kind, integer(sizes[kind])))
 	}
-	return of(obj(m("name", str(name)), m("used_bytes", integer(total)), m("kinds", of(kinds)), m("outside_bytes", outside), m("main_holder", culprit)))
+	return of(obj(m("name", str(name)), m("used_bytes", integer(total)), m("kinds", of(kinds)), m("bin_bytes", integer(use.Bins[name])),
+		m("outside_bytes", outside), m("main_holder", culprit)))
 }

@@ -1,11 +1,9 @@
 package mgmt
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
@@ -19,17 +17,8 @@ func getReplicaHealth(c *call) error {
 	if err != nil {
 		return err
 	}
-	_ = c.control.SetReadDeadline(time.Time{})  // its expiry would cancel the request
-	_ = c.control.SetWriteDeadline(time.Time{}) // and so would this one over HTTP/2
-	ctx, cancel := context.WithCancel(c.r.Context())
+	ctx, cancel := c.withoutTimeouts()
 	defer cancel()
-	go func() {
-		select {
-		case <-c.s.stopping:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	var report replicaReport
 	for _, q := range queues {
 		for _, r := range c.s.broker.CompareReplicas(ctx, q) {

@@ -172,6 +172,7 @@ var routeQueries = map[string][]input{
 	"GET /api/health/findings":                 findingsInputs,
 	"GET /api/health/findings/{vhost}":         findingsInputs,
 	"GET /api/timeline":                        timelineInputs,
+	"GET /api/bin":                             binInputs,
 	"GET /api/audit":                           auditInputs,
 	"GET /api/trace/{vhost}":                   traceInputs,
 	"GET /api/queues/{vhost}/{queue}/browse":   browseInputs,

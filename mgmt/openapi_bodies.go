@@ -154,7 +154,7 @@ var operationBodies = []requestBody{
 		name: "TopologyRequest", routes: []string{"POST /api/topology/plan", "PUT /api/topology/ownership"}, members: topologyInputs,
 		example: `{"name":"shop","vhost":"/","objects":[{"section":"queues","fields":{"vhost":"/","name":"invoices"}}]}`,
 	},
-	{routes: []string{"POST /api/preview/undo"}, members: undoInputs, closed: true, example: `{"vhost":"/","queues":["orders"]}`},
+	{routes: []string{"POST /api/bin/{id}/undo"}, members: undoInputs, closed: true, example: `{"to":"orders.check","vhost":"/"}`},
 	{routes: []string{"PUT /api/health/mutes/{id}"}, members: muteInputs, closed: true, example: `{"seconds":3600,"reason":"planned import"}`},
 	{
 		name: "NodeActionRequest", routes: []string{"POST /api/nodes/{node}/actions"},

@@ -111,7 +111,7 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 // withoutObject lists the routes without a body whose object nodeForExamples lacks. A handler may answer 404 before it
 // would read a body, so TestOpenAPI_DescribesEveryBody cannot check these routes.
 var withoutObject = []string{
-	"DELETE /api/health/mutes/{id}", "DELETE /api/nodes/{node}", "DELETE /api/stream/super-streams/{vhost}/{name}",
+	"DELETE /api/bin/{id}", "DELETE /api/health/mutes/{id}", "DELETE /api/nodes/{node}", "DELETE /api/stream/super-streams/{vhost}/{name}",
 	"DELETE /api/connections/{connection}", "DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart",
 	"DELETE /api/shovels/vhost/{vhost}/{name}", "DELETE /api/shovels/vhost/{vhost}/{name}/restart", // the shovel may not have started yet
 	"DELETE /api/transfers/{id}", "POST /api/transfers/{id}/pause", "POST /api/transfers/{id}/resume", "POST /api/transfers/{id}/stop",

@@ -37,7 +37,8 @@ var rights = []struct{ who, method, path, body string }{
 	{policymakers + " outsider", "DELETE", "/health/mutes/0123456789abcdef", ""},
 	{admins, "PUT", "/standbys/ID1", `{"name":"dr1"}`},
 	{tenants + " reader writer configurer", "GET", "/preview/exchanges/%2F/amq.topic/routing", ""},
-	{tenants + " reader writer configurer", "POST", "/preview/undo", `{"vhost":"/","queues":["q"]}`},
+	{tenants + " reader writer configurer outsider", "POST", "/bin/none/undo", ""}, // see TestBin_Rights
+	{tenants + " reader writer configurer outsider", "DELETE", "/bin/none", ""},
 
 	{configurers, "PUT", "/exchanges/%2F/new", `{"type":"direct"}`},
 	{configurers, "POST", "/preview/exchanges/%2F/x/deletion", ""},

@@ -195,7 +195,11 @@ var routes = []route{
 	// Standbys (standbys.go).
 	{"GET", "/api/standbys", monitor, 0, getStandbys, "The last report of each standby, with its state; not in RabbitMQ"},
 	{"PUT", "/api/standbys/{id}", administrator, jsonIn, putStandby, "Store a standby's report; used by amqpd standby; not in RabbitMQ"},
-	{"POST", "/api/preview/undo", anyLogin, jsonIn, previewUndo, "Whether a standby could undo the purge or deletion of queues or a virtual host, and how; not in RabbitMQ"},
+
+	// The bin (bin.go).
+	{"GET", "/api/bin", anyLogin, 0, getBin, "The removals that can be undone, newest first; the header Amqpd-Missing-Nodes names nodes that did not answer; not in RabbitMQ"},
+	{"POST", "/api/bin/{id}/undo", anyLogin, 0, undoRemoval, "Undo a removal; 409, with the same counts, unless all is back; not in RabbitMQ"},
+	{"DELETE", "/api/bin/{id}", anyLogin, 0, forgetRemoval, "Erase a removal; not in RabbitMQ"},
 
 	// Backups (backup.go).
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down, and ?vhost=NAME all other virtual hosts; not in RabbitMQ"},

@@ -12,11 +12,6 @@ import (
 
 var standbyInputs = []input{{name: "name", kind: "string", required: true, doc: "The standby's host; the other fields are those of GET /api/standbys"}}
 
-var undoInputs = []input{
-	{name: "vhost", kind: "string", required: true, doc: "The virtual host"},
-	{name: "queues", kind: "array", doc: "The names of the queues to purge or delete; without them, the virtual host is deleted"},
-}
-
 // getStandbys handles GET /api/standbys.
 func getStandbys(c *call) error {
 	shown := []standbyreport.Shown{}
@@ -66,38 +61,4 @@ func putStandby(c *call) error {
 		c.audited("standby.add", "", record.Name, "id="+record.ID)
 	}
 	return c.noContent()
-}
-
-// previewUndo handles POST /api/preview/undo. An administrator can delete a virtual host without permissions in it, so the
-// virtual host is not part of the path.
-func previewUndo(c *call) error {
-	b, err := c.bodyWith("vhost")
-	if err != nil {
-		return err
-	}
-	vhost, err := b.mandatoryText("vhost")
-	if err != nil {
-		return err
-	}
-	var names []string
-	if b.has("queues") && json.Unmarshal(b["queues"], &names) != nil {
-		return badRequest("queues must be a list of names")
-	}
-	if !c.isAdministrator() && !c.mayEnter(vhost) {
-		return unauthorised("User not authorised to access virtual host")
-	}
-	if _, exists := c.view().Vhost(vhost); !exists {
-		return noVhost()
-	}
-	loss := standbyreport.Loss{Vhost: vhost, IsVhost: !b.has("queues"), Now: c.s.clock(), MaySeeStandby: c.isMonitor()}
-	if loss.IsVhost {
-		loss.Queues = slices.Collect(c.view().Queues(vhost))
-	}
-	slices.Sort(names)
-	for _, name := range slices.Compact(names) {
-		if q, exists := c.view().Queue(vhost, name); exists { // a queue that is gone has nothing to lose
-			loss.Queues = append(loss.Queues, q)
-		}
-	}
-	return c.marshalled(loss.Undo(standbyreport.Records(c.view())))
 }

@@ -10,7 +10,7 @@ import (
 	"amqpd/internal/cluster/meta"
 )
 
-const wellStandby = `{"name":"dr1","dir":"/srv/points","interval":10000,"keep":86400000,"has_point":true,"point_age":4000,"last_queue":1000}`
+const wellStandby = `{"name":"dr1","dir":"/srv/points","interval":10000,"keep":86400000,"has_point":true,"point_age":4000}`
 
 // wantPart is like want for a part of the response's body, which it returns.
 func (n *fixture) wantPart(status int, part, method, path, body string, edits ...edit) string {
@@ -57,22 +57,4 @@ func TestStandbys_BadAndManyReports(t *testing.T) {
 	if err != nil || len(shown) != standbyreport.MostStandbys || len(shown[0].Error) > 1100 {
 		t.Errorf("%d standbys, and the error %v", len(shown), err)
 	}
-}
-
-func TestStandbys_UndoIsForTenantsToo(t *testing.T) {
-	n := newNode(t)
-	n.addUser("tenant", []string{"management"}, "/")
-	n.apply(meta.PutVhost{Vhost: meta.Vhost{Name: "other"}})
-	n.want(201, "", "PUT", "/api/queues/%2F/orders", `{"durable":true}`)
-	const purge = `{"vhost":"/","queues":["orders"]}`
-	n.want(200, "{}", "POST", "/api/preview/undo", purge)
-	n.want(204, "", "PUT", "/api/standbys/ID1", wellStandby)
-	n.wantPart(200, "amqpd restore /srv/points --at", "POST", "/api/preview/undo", purge)
-	n.wantPart(200, "--vhost / --overwrite", "POST", "/api/preview/undo", `{"vhost":"/"}`)
-	if text := n.wantPart(200, "amqpd restore DIR --at", "POST", "/api/preview/undo", purge, as("tenant")); strings.Contains(text, "dr1") {
-		t.Errorf("a tenant learns the standby's host: %s", text)
-	}
-	n.want(401, "", "POST", "/api/preview/undo", `{"vhost":"other"}`, as("tenant"))
-	n.want(200, "{}", "POST", "/api/preview/undo", `{"vhost":"other"}`)
-	n.wantPart(400, "list of names", "POST", "/api/preview/undo", `{"vhost":"/","queues":"orders"}`)
 }

@@ -93,6 +93,7 @@ func (b *Broker) localDiskUse(vhosts []string) DiskUse {
 	b.updateQueueTotals()
 	r := DiskUse{Vhosts: map[string]diskuse.Vhost{}, Files: map[string]map[string]int64{b.initial.NodeName: maps.Collect(b.FileSizes())}}
 	r.Volumes = map[string]diskuse.Volume{b.NodeName(): b.fileSizes.Volume(b.Limits().DiskFree)}
+	r.Bins = map[string]int64{b.NodeName(): b.BinStats().Bytes}
 	for _, name := range vhosts {
 		v := b.vhost(name)
 		if v == nil {

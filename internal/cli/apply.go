@@ -98,6 +98,9 @@ func (o *applyOptions) apply(c *call, args []string) error {
 			return err
 		}
 	}
+	if len(p.Steps) > 0 {
+		c.watchBin(&removal{isCertain: p.Discards}) // the file may have several virtual hosts
+	}
 	if err := api.Run(request, p); err != nil {
 		return fmt.Errorf("%w; the same command continues from there", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/plumbing/terminal"
 )
 
@@ -45,6 +46,9 @@ type call struct {
 
 	node  *nodeclient.Client // nil until connect has succeeded
 	where string             // the result of place, once confirm has shown a plan
+
+	bin            *binnotes.Watch // see watchBin
+	expectsRemoval bool
 }
 
 // run runs an action. It fails if the action's results could not be written, as on a full disk.
@@ -58,6 +62,8 @@ func (c *call) run(do action, args []string) error {
 		c.out = results
 	}
 	err := do(c, args)
+	// A command that has failed or was interrupted may have done a part of its work.
+	c.bin.Report(context.WithoutCancel(c.ctx), c.errOut, c.expectsRemoval && err == nil)
 	if c.node != nil {
 		c.node.Close()
 	}

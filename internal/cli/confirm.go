@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/plumbing/terminal"
 )
 
@@ -33,10 +34,41 @@ type plan struct {
 	losses   []string // sentences about what is lost. A plan without any needs no consent
 	hints    []string // sentences about better ways
 	preview  any      // what --dry-run --json prints
+	removes  *removal // nil unless the change can put something into the bin
+}
+
+// removal describes what a change may put into the bin.
+type removal struct {
+	binnotes.Scope
+	// isCertain means that the change removes messages, so that the command also has to say if none were kept.
+	isCertain bool
+}
+
+// removing returns the removal of a change to one queue or exchange, or with the name "" to any in the call's virtual host.
+func (c *call) removing(name string, isCertain bool) *removal {
+	return &removal{binnotes.Scope{Vhost: c.vhost, Queue: name}, isCertain}
+}
+
+// watchBin makes the command say at its end what the bin has kept from now on.
+func (c *call) watchBin(r *removal) {
+	c.bin, c.expectsRemoval = binnotes.Begin(c.ctx, c.node, r.Scope), r.isCertain
 }
 
 // confirm shows a plan, and reports whether to carry it out. After a dry run the answer is false without an error.
 func (c *call) confirm(k consent, p plan) (bool, error) {
+	if p.removes != nil && p.removes.isCertain && !k.yes {
+		if outlook := binnotes.Outlook(c.ctx, c.node, p.removes.Scope); outlook != "" {
+			p.hints = append(p.hints, outlook)
+		}
+	}
+	proceed, err := c.showAndAsk(k, p)
+	if proceed && p.removes != nil {
+		c.watchBin(p.removes)
+	}
+	return proceed, err
+}
+
+func (c *call) showAndAsk(k consent, p plan) (bool, error) {
 	if c.where == "" { // standby close --wait asks before it has a node
 		c.where = c.place()
 	}

@@ -9,7 +9,7 @@
 //	call.go      one run of a command: its connection, its requests and its output
 //	target.go    how a command gets its node and its virtual host from nodeclient.Choose
 //	errors.go    errors as sentences that name the object and the remedy
-//	confirm.go   the question before a loss, with --yes and --dry-run
+//	confirm.go   the question before a loss, with --yes and --dry-run, and the note on what the bin has kept
 //	help.go      the flags in a command's help
 //	complete.go  the completion of names in a shell
 //	settings.go  arguments and policy keys, as they are typed and shown

@@ -209,6 +209,9 @@ func (k *consent) deleteExchange(c *call, args []string) error {
 		return fmt.Errorf("the exchange %q is built in, and cannot be deleted", name)
 	}
 	p := x.deletionPlan()
+	if x.Type == "x-delayed-message" {
+		p.removes = c.removing(name, true)
+	}
 	isUnused := len(p.losses) == 0
 	route := path("exchanges", c.vhost, name)
 	p.losses = append(p.losses, c.cutRoutes(route)...)
@@ -245,7 +248,7 @@ func (x *exchange) deletionPlan() plan {
 		}
 	}
 	if x.Type == "x-delayed-message" || x.Type == "x-recent-history" {
-		p.losses = append(p.losses, "An exchange of the type "+x.Type+" holds messages, which will be lost.")
+		p.losses = append(p.losses, "An exchange of the type "+x.Type+" holds messages, which will be deleted.")
 	}
 	if p.losses == nil {
 		p.effects = []string{fmt.Sprintf("The exchange %q has no bindings.", x.Name)}

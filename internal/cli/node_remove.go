@@ -12,6 +12,7 @@ import (
 
 	"amqpd/internal/api"
 	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/plumbing/terminal"
 	"amqpd/internal/plumbing/units"
 )
@@ -90,6 +91,7 @@ func (r *nodeRemove) run(c *call, args []string) error {
 		return err
 	}
 	p.question = fmt.Sprintf("Remove %s?", r.name)
+	p.losses = append(p.losses, r.binLosses(c, m.Running)...)
 	if proceed, err := c.confirm(r.consent, p); !proceed {
 		return err
 	}
@@ -105,6 +107,29 @@ func (r *nodeRemove) run(c *call, args []string) error {
 	}
 	c.awaitVoters()
 	return c.report(result, "Removed the node %s from the cluster.", r.name)
+}
+
+// binLosses says what can no longer be undone without the node. Nothing replicates or moves a node's bin.
+func (r *nodeRemove) binLosses(c *call, isRunning bool) []string {
+	l, err := binnotes.List(c.ctx, c.node, binnotes.Scope{})
+	if err != nil {
+		return nil
+	}
+	var removals, messages int64
+	for _, kept := range l.Removals {
+		if slices.Contains(kept.Nodes, r.name) {
+			removals++
+			messages += kept.Messages
+		}
+	}
+	switch {
+	case !isRunning && l.Time > 0:
+		return []string{fmt.Sprintf("What the bin of %s keeps can no longer be undone.", r.name)}
+	case removals > 0:
+		return []string{fmt.Sprintf("The bin of %s goes with the node, so %s with up to %s can no longer be undone. amqpd undo lists the bin.",
+			r.name, terminal.Counted(removals, "removal"), terminal.Counted(messages, "message"))}
+	}
+	return nil
 }
 
 // isGone reports whether a request has failed because the node has been removed meanwhile.

@@ -121,7 +121,7 @@ func (k *consent) deletePolicy(c *call, args []string) error {
 	if err != nil {
 		return err
 	}
-	if proceed, err := c.confirm(*k, preview.plan(fmt.Sprintf("Delete the %s?", policyKind.noun))); !proceed {
+	if proceed, err := c.confirm(*k, preview.plan(c, fmt.Sprintf("Delete the %s?", policyKind.noun))); !proceed {
 		return err
 	}
 	if err := c.do(http.MethodDelete, path(policyKind.collection, c.vhost, name), nil, nil); err != nil {

@@ -18,9 +18,12 @@ type changePreview struct {
 		Kind, Text string
 		Policy     policyDraft
 	}
-	Queues, Exchanges struct{ Matched, Governed, Changes int64 }
-	PageCount         int `json:"page_count"`
-	Items             []struct {
+	Queues, Exchanges struct {
+		Matched, Governed, Changes int64
+		Dropping                   int64 `json:"drops_messages"`
+	}
+	PageCount int `json:"page_count"`
+	Items     []struct {
 		Before, After struct {
 			Policy   string
 			Settings object
@@ -52,8 +55,8 @@ func (c *call) preview(route string, change any) (*changePreview, error) {
 }
 
 // plan returns the preview in the form that confirm shows.
-func (p *changePreview) plan(question string) plan {
-	result := plan{question: question, losses: p.Warnings, preview: p.response}
+func (p *changePreview) plan(c *call, question string) plan {
+	result := plan{question: question, losses: p.Warnings, preview: p.response, removes: c.removing("", p.Queues.Dropping > 0)}
 	if p.response != nil {
 		result.effects = []string{"This changes " + countObjects(p.Queues.Changes, p.Exchanges.Changes) + "."}
 	}

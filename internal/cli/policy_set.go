@@ -73,7 +73,7 @@ func (s *policySet) run(c *call, args []string) error {
 	if old != nil {
 		effects = append(effects, fmt.Sprintf("This replaces the %s %q, which has the pattern %s and: %s", k.noun, old.Name, old.Pattern, formatPairs(old.Definition)))
 	}
-	p := preview.plan(fmt.Sprintf("Set the %s?", k.noun))
+	p := preview.plan(c, fmt.Sprintf("Set the %s?", k.noun))
 	p.effects = append(effects, p.effects...)
 	p.hints = preview.hints(s.keepMirroring)
 	if proceed, err := c.confirm(s.consent, p); !proceed {

@@ -6,12 +6,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/api/standbyreport"
 	"amqpd/internal/plumbing/terminal"
 )
 
-// arrivalsAreLost completes the count in a question, because publishers go on while a person reads the question.
-const arrivalsAreLost = "Messages that arrive in the meantime will be lost too."
+// arrivalsGoToo completes the count in a question, because publishers go on while a person reads the question.
+const arrivalsGoToo = "Messages that arrive in the meantime will be deleted too."
 
 func queuePurgeCommand() *cobra.Command {
 	var k consent
@@ -20,7 +19,7 @@ func queuePurgeCommand() *cobra.Command {
 		Short: "Delete the messages of a queue, and keep the queue",
 		Long:  "Delete the messages of a queue, except for those that consumers hold. The command asks first.",
 		Example: `  amqpd queue purge orders
-  amqpd queue purge orders --dry-run     # only print how many messages would be lost
+  amqpd queue purge orders --dry-run     # only print how many messages would be deleted
   amqpd queue purge orders --yes         # in a script`,
 	}), connected(k.purgeQueue))
 }
@@ -48,11 +47,11 @@ func (k *consent) purgeQueue(c *call, args []string) error {
 	if depth == 0 { // a purge could only delete what arrives now, and nobody has agreed to that
 		return c.report(result, "The queue %q is empty already.", q.Name)
 	}
-	loss := fmt.Sprintf("The queue %q has %s, which will be lost", q.Name, terminal.Counted(depth, "message"))
+	loss := fmt.Sprintf("The queue %q has %s, which will be deleted", q.Name, terminal.Counted(depth, "message"))
 	if held := orZero(q.Unacked); held > 0 {
 		loss += fmt.Sprintf(", except for the %s that consumers hold", terminal.Number(held))
 	}
-	p := plan{question: "Purge the queue?", losses: []string{loss + ".", arrivalsAreLost}, hints: c.undoHints(q.Name), preview: result}
+	p := plan{question: "Purge the queue?", losses: []string{loss + ".", arrivalsGoToo}, preview: result, removes: c.removing(q.Name, true)}
 	if proceed, err := c.confirm(*k, p); !proceed {
 		return err
 	}
@@ -60,20 +59,6 @@ func (k *consent) purgeQueue(c *call, args []string) error {
 		return c.orMissing(err, queues, q.Name)
 	}
 	return c.report(result, "Purged the queue %q.", q.Name)
-}
-
-// undoHints says whether a standby could bring back the messages of a queue. It says nothing if the cluster has no standby,
-// or if the node cannot tell.
-func (c *call) undoHints(queue string) []string {
-	var undo standbyreport.Undo
-	err := c.do(http.MethodPost, path("preview", "undo"), object{"vhost": c.vhost, "queues": []string{queue}}, &undo)
-	switch {
-	case err != nil || undo.Text == "":
-		return nil
-	case undo.Command == "":
-		return []string{undo.Text}
-	}
-	return []string{undo.Text, "To undo, run this on the standby, with the URL of this cluster: " + undo.Command}
 }
 
 func queueDeleteCommand() *cobra.Command {
@@ -84,7 +69,7 @@ func queueDeleteCommand() *cobra.Command {
 		Long: "Delete a queue with its messages and bindings. If it has messages or consumers, the command asks.\n" +
 			"It also asks if another queue would lose its dead-letter route.",
 		Example: `  amqpd queue delete archive
-  amqpd queue delete archive --dry-run     # only print what would be lost
+  amqpd queue delete archive --dry-run     # only print what would be deleted
   amqpd queue delete archive --yes         # in a script`,
 	}), connected(k.deleteQueue))
 }
@@ -107,10 +92,10 @@ func (k *consent) deleteQueue(c *call, args []string) error {
 		q.Messages = new(depth + q.DeadLetters)
 	}
 	p := q.deletionPlan(len(bindings))
+	p.removes = c.removing(q.Name, q.Messages == nil || *q.Messages > 0)
 	isIdle := len(p.losses) == 0
 	if !isIdle {
-		p.losses = append(p.losses, arrivalsAreLost)
-		p.hints = c.undoHints(q.Name)
+		p.losses = append(p.losses, arrivalsGoToo)
 	}
 	route := path("queues", c.vhost, q.Name)
 	p.losses = append(p.losses, c.cutRoutes(route)...)
@@ -122,7 +107,7 @@ func (k *consent) deleteQueue(c *call, args []string) error {
 	}
 	err = c.do(http.MethodDelete, route, nil, nil)
 	if refusedWith(err, "not empty") {
-		return fmt.Errorf("the queue %q has just received messages, so it was not deleted; repeat the command to see what would be lost", q.Name)
+		return fmt.Errorf("the queue %q has just received messages, so it was not deleted; repeat the command to see what would be deleted", q.Name)
 	}
 	if err != nil {
 		return c.orMissing(err, queues, q.Name)
@@ -134,11 +119,11 @@ func (q *queue) deletionPlan(bindings int) plan {
 	p := plan{question: "Delete the queue?", preview: q.response}
 	switch {
 	case q.Messages == nil:
-		p.losses = append(p.losses, fmt.Sprintf("The queue %q does not report how many messages it has. All of them will be lost.", q.Name))
+		p.losses = append(p.losses, fmt.Sprintf("The queue %q does not report how many messages it has. All of them will be deleted.", q.Name))
 	case q.Type == "stream": // the broker cannot delete a stream on the condition that it is empty
-		p.losses = append(p.losses, fmt.Sprintf("The stream %q has %s, which will be lost with its stored offsets.", q.Name, terminal.Counted(*q.Messages, "message")))
+		p.losses = append(p.losses, fmt.Sprintf("The stream %q has %s, which will be deleted with its stored offsets.", q.Name, terminal.Counted(*q.Messages, "message")))
 	case *q.Messages > 0:
-		p.losses = append(p.losses, fmt.Sprintf("The queue %q has %s, which will be lost.", q.Name, terminal.Counted(*q.Messages, "message")))
+		p.losses = append(p.losses, fmt.Sprintf("The queue %q has %s, which will be deleted.", q.Name, terminal.Counted(*q.Messages, "message")))
 	default:
 		p.effects = append(p.effects, fmt.Sprintf("The queue %q is empty.", q.Name))
 	}

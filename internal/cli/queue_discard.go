@@ -46,6 +46,7 @@ func (m *queueMove) discard(c *call, args []string) error {
 		p.effects = append(p.effects, fmt.Sprintf("No message of the queue %q that can be deleted was found to match.", source.Name))
 	} else {
 		p.losses = []string{fmt.Sprintf("%s of the queue %q will be deleted, and not dead-lettered.", amount, source.Name)}
+		p.removes = c.removing(source.Name, true)
 	}
 	if proceed, err := c.confirm(m.consent, p); !proceed {
 		return err

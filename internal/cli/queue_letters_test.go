@@ -31,7 +31,7 @@ func (n *testNode) withWaitingLetters() {
 func TestQueue_CountsWaitingDeadLetters(t *testing.T) {
 	n := startNode(t)
 	n.withWaitingLetters()
-	contains(t, n.ok("queue", "delete", "source", "--dry-run").out, "has 3 messages, which will be lost", "includes 3 dead letters")
+	contains(t, n.ok("queue", "delete", "source", "--dry-run").out, "has 3 messages, which will be deleted", "includes 3 dead letters")
 	n.fails("add --yes", "queue", "delete", "source")
 	contains(t, n.ok("queue", "purge", "source", "--dry-run").out, "nothing to purge", "keeps the 3 dead letters")
 	var q struct {

@@ -53,7 +53,7 @@ func (k *consent) mirrorQueue(c *call, args []string) error {
 	if err != nil {
 		return err
 	}
-	p := preview.plan("Set the policy?")
+	p := preview.plan(c, "Set the policy?")
 	p.effects = []string{proposal.Text, "Its definition is: " + formatPairs(proposal.Policy.Definition)}
 	if preview.Queues.Governed == 0 && len(preview.Notes) > 0 {
 		return fmt.Errorf("a policy cannot mirror the queue %q: %s", q.Name, preview.Notes[0].Text)

@@ -104,10 +104,10 @@ func TestQueue_LossNeedsConsent(t *testing.T) {
 	n.ok("queue", "declare", "brief", "--arg", "x-message-ttl=5000")
 	n.fill("orders", "a", "b")
 	for warning, line := range map[string]string{
-		`"orders" has 2 messages, which will be lost`: "queue purge orders",
-		"2 messages, which will be lost":              "queue delete orders",
-		"not consumed within 5s":                      "queue move orders brief",
-		"Warning: orders":                             "policy set cap ^orders max-length=1",
+		`"orders" has 2 messages, which will be deleted`: "queue purge orders",
+		"2 messages, which will be deleted":              "queue delete orders",
+		"not consumed within 5s":                         "queue move orders brief",
+		"Warning: orders":                                "policy set cap ^orders max-length=1",
 	} {
 		args := strings.Fields(line)
 		contains(t, n.fails("--yes", args...).errOut, warning)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/restore"
 	"amqpd/internal/cli/standby"
@@ -82,7 +83,7 @@ func restoreCommand() *cobra.Command {
   amqpd restore backup.tar.zst --replace --dry-run        # show what going back would purge
   amqpd restore backup.tar.zst --queue orders --append    # bring back the messages of one queue
   amqpd restore backup.tar.zst --vhost shop --replace     # take one virtual host back
-  amqpd restore copy --at 10m --queue orders --append     # undo a purge, from a standby`,
+  amqpd restore copy --at 10m --queue orders --append     # an earlier point, from a standby`,
 	}
 	flags := cmd.Flags()
 	flags.StringArrayVar(&o.Queues, "queue", nil, "restore only the queue with this `name`; may be repeated")
@@ -137,12 +138,16 @@ func (o *restoreFlags) run(c *operationCall, args []string) error {
 	if !o.yes {
 		o.Agree = c.confirmPurges
 	}
+	if !o.DryRun && !c.work.Quiet {
+		c.watchBin(&removal{Scope: binnotes.Scope{Vhost: o.Vhost}})
+	}
 	c.node.BeginOperation("restore", filepath.Base(o.Path))
 	began := time.Now()
 	r, err := restore.Restore(&c.work, o.Options)
 	if err != nil {
 		return err
 	}
+	c.expectsRemoval = r.HasPurged
 	result, counted := object{"messages": r.Messages, "dry_run": o.DryRun}, terminal.Counted(r.Messages, "message")
 	if r.WasDone {
 		return c.report(result, "These messages have been restored already, so nothing was changed. --again adds them a second time.")
@@ -183,6 +188,9 @@ func (c *operationCall) confirmPurges(purges []string) error {
 		for _, purge := range purges {
 			p.effects = append(p.effects, "  purge   "+purge)
 		}
+	}
+	if outlook := binnotes.Outlook(c.ctx, c.node, binnotes.Scope{Vhost: c.vhost}); outlook != "" {
+		p.hints = []string{outlook}
 	}
 	_, err := c.confirm(consent{}, p)
 	return err

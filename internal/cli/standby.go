@@ -26,8 +26,8 @@ func standbyCommand() *cobra.Command {
 		Use:   "standby",
 		Short: "Keep a copy of a cluster in another site, with every point of the last day",
 		Long: "Keep a copy of a cluster in a directory of another site. The copy is seconds old and has every\n" +
-			"point of the last day, so it survives the loss of the site, and \"amqpd restore DIR --at TIME\"\n" +
-			"undoes a mistake. \"amqpd help standby\" has the guide.",
+			"point of the last day, so it survives the loss of the site or of a disk. \"amqpd restore DIR\n" +
+			"--at TIME\" loads a point. \"amqpd help standby\" has the guide.",
 		Example: `  amqpd standby run copy --url http://standby:secret@site-a:15672
   amqpd standby status copy
   amqpd standby promote copy --url http://admin:secret@site-b:15672`,

@@ -62,6 +62,8 @@ func objectType(r *audit.Record) string {
 		return "queue"
 	case "messages", "transfer", "stream":
 		return "queue"
+	case "bin":
+		return r.Facts().Target
 	case "binding":
 		return "exchange"
 	case "failover":

@@ -102,7 +102,7 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 	}
 	facts := r.Facts()
 	did, detail := deed(r, &facts)
-	e.Messages = facts.Messages
+	e.Messages, e.Removal = facts.Messages, facts.Removal
 	if noun(r.Action) == "operation" { // behind a load balancer, each node has a record of it
 		e.Subject = r.Action + " " + r.User + " " + r.Object
 	}
@@ -133,7 +133,9 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 }
 
 // destructive lists the actions that can lose messages.
-var destructive = map[string]bool{"queue.purge": true, "queue.delete": true, "vhost.delete": true, "message.delete": true, "queue.force-lead": true}
+var destructive = map[string]bool{
+	"queue.purge": true, "queue.delete": true, "vhost.delete": true, "message.delete": true, "queue.force-lead": true, "bin.forget": true,
+}
 
 // deed says what an action did, and returns what is left to say of the record's detail.
 func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
@@ -150,6 +152,10 @@ func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 		if facts.Messages != nil {
 			return "deleted " + cmp.Or(nouns[noun(r.Action)], "queue") + " " + object + " with " + count, ""
 		}
+	case "bin.undo":
+		return "brought back " + count + binSource(r, facts) + " from the bin" + undoDestination(facts), ""
+	case "bin.forget":
+		return "erased " + count + binSource(r, facts) + " from the bin", ""
 	case "transfer.begin":
 		return "began to " + facts.Transfer + " messages from queue " + object + destination(facts), ""
 	case "transfer.end":
@@ -173,6 +179,25 @@ func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 		return "deleted " + what, r.Detail
 	}
 	return "ran " + r.Action + " on " + object, r.Detail
+}
+
+// binSource says whose messages a removal had.
+func binSource(r *audit.Record, facts *audit.Facts) string {
+	switch {
+	case facts.Target == "vhost":
+		return " of virtual host " + quoted(r.Vhost)
+	case r.Object == "":
+		return ""
+	}
+	return " of " + facts.Target + " " + quoted(r.Object)
+}
+
+// undoDestination names the other queue into which an undo has put its messages, if there is one.
+func undoDestination(facts *audit.Facts) string {
+	if facts.Queue == "" {
+		return ""
+	}
+	return ", into queue " + quoted(facts.Queue)
 }
 
 // transferred has the past tense of each kind of transfer.

@@ -233,7 +233,7 @@ func (v *Viewer) sees(r *audit.Record) bool {
 		return v.Monitor
 	case "cluster":
 		return v.Monitor || r.Action != "cluster.restart" // a closed cluster stops the clients of every tenant
-	case "queue", "exchange", "binding", "policy", "operator-policy", "vhost-limit", "message", "transfer", "stream":
+	case "queue", "exchange", "binding", "policy", "operator-policy", "vhost-limit", "message", "transfer", "stream", "bin":
 		return r.Vhost != "" && v.MayEnter(r.Vhost)
 	case "parameter", "link":
 		return v.Policymaker && r.Vhost != "" && v.MayEnter(r.Vhost)

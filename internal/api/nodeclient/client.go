@@ -81,6 +81,12 @@ func (n *Client) Do(ctx context.Context, method, path string, body, answer any) 
 	return n.Send(ctx, method, path, http.Header{}, body, answer)
 }
 
+// WithHeader is an answer for Do that also receives the response's header. Body is the usual answer.
+type WithHeader struct {
+	Header http.Header
+	Body   any
+}
+
 // Send is like Do, with request headers.
 func (n *Client) Send(ctx context.Context, method, path string, header http.Header, body, answer any) error {
 	var sent io.Reader
@@ -109,6 +115,9 @@ func (n *Client) Send(ctx context.Context, method, path string, header http.Head
 		return err
 	}
 	defer got.Body.Close()
+	if whole, wantsHeader := answer.(*WithHeader); wantsHeader {
+		whole.Header, answer = got.Header, whole.Body
+	}
 	switch to := answer.(type) {
 	case nil:
 		return nil

@@ -45,13 +45,9 @@ type Report struct {
 	Interval int64  `json:"interval"`
 	Keep     int64  `json:"keep"`
 	Exclude  string `json:"exclude,omitempty"`
-	// Clock is the standby's time in Unix ms. It only serves to write the value of --at in a command that runs on the standby.
-	Clock int64 `json:"clock"`
 
 	HasPoint bool  `json:"has_point"`
 	PointAge int64 `json:"point_age"` // since the round of the last complete point began, or else since the standby started
-	// LastQueue is the highest ID of a queue in a complete point. IDs only grow, so a queue with a higher ID is in no point.
-	LastQueue uint64 `json:"last_queue,omitempty"`
 
 	Lacking int64   `json:"lacking"`               // the messages that the last round has not brought
 	Behind  []Queue `json:"behind,omitempty"`      // the queues that lack most
@@ -78,7 +74,7 @@ func (r *Report) Check(id string) error {
 		return errors.New("the ID of a standby has up to 64 letters and digits")
 	case r.Name == "":
 		return errors.New("name is missing")
-	case min(r.Interval, r.Keep, r.Clock, r.PointAge, r.Lacking, int64(r.More)) < 0:
+	case min(r.Interval, r.Keep, r.PointAge, r.Lacking, int64(r.More)) < 0:
 		return errors.New("a number is negative")
 	case max(r.Interval, r.Keep, r.PointAge) > longestAge:
 		return errors.New("a duration is longer than 100 years")

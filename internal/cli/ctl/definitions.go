@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"amqpd/internal/cli/backup"
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/operation"
 )
@@ -119,6 +120,7 @@ func importDefinitions(c *call) error {
 		return importError(c.tryImport(route, file))
 	}
 	preview, previewErr := c.previewWithin(importPreviewTimeout, previewRoute(route), bytes.NewReader(file))
+	c.watchBin(binnotes.Scope{}, preview.Queues.Dropping > 0)
 	if err := c.post(route, bytes.NewReader(file)); err != nil {
 		return importError(err)
 	}

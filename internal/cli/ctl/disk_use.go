@@ -10,7 +10,7 @@ import (
 var diskUseColumns = map[string][]string{
 	"queues": {"vhost", "name", "kind", "node", "stored_bytes"},
 	"vhosts": {"name", "stored_bytes", "queues", "streams", "delayed", "retained", "max_stored_bytes", "blocked", "throttled"},
-	"nodes":  {"name", "used_bytes", "messages", "streams", "transient", "definitions", "history", "other"},
+	"nodes":  {"name", "used_bytes", "messages", "streams", "transient", "definitions", "history", "other", "bin_bytes"},
 }
 
 // listDiskUse implements list_disk_use.

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"amqpd/internal/cli/binnotes"
 )
 
 // pauseQueue returns pause_queue or resume_queue.
@@ -64,6 +66,9 @@ func listMessages(c *call) error {
 func actOnMessages(doing, action, needs string) func(*call) error {
 	return func(c *call) error {
 		c.banner("%s messages of queue '%s' in vhost '%s' ...", doing, c.args[0], c.vhost)
+		if action == "delete" {
+			c.watchBin(binnotes.Scope{Vhost: c.vhost, Queue: c.args[0]}, true)
+		}
 		var result struct{ Skipped []uint64 }
 		err := c.node.do(c.ctx, http.MethodPost, path("queues", c.vhost, c.args[0], "messages"), object{"action": action, "positions": c.args[1:]}, &result)
 		if err == nil && len(result.Skipped) > 0 {

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/policy"
 	"amqpd/internal/rabbitmq/generation"
 )
@@ -85,6 +86,7 @@ func (p *policies) set(c *call, what string) error {
 	value = withUnits(value)
 	body := object{"pattern": pattern, "definition": value, "priority": priority, "apply-to": cmp.Or(c.text("apply-to"), "all")}
 	preview := c.preview(path("preview", p.kind, c.vhost, name), body)
+	c.watchBin(binnotes.Scope{Vhost: c.vhost}, preview.Queues.Dropping > 0)
 	if err := c.set(path(p.kind, c.vhost, name), body); err != nil {
 		return err
 	}
@@ -103,6 +105,7 @@ func (p *policies) clear(c *call) error {
 	name := c.args[0]
 	c.banner(`Clearing %s "%s" on vhost "%s" ...`, p.what, name, c.vhost)
 	preview := c.preview(path("preview", p.kind, c.vhost, name, "deletion"), nil)
+	c.watchBin(binnotes.Scope{Vhost: c.vhost}, preview.Queues.Dropping > 0)
 	if err := c.unset(path(p.kind, c.vhost, name)); err != nil {
 		return err
 	}

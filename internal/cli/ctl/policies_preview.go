@@ -24,7 +24,10 @@ type changePreview struct {
 			Definition json.RawMessage
 		}
 	}
-	Queues struct{ Governed int }
+	Queues struct {
+		Governed int
+		Dropping int `json:"drops_messages"`
+	}
 }
 
 // preview asks the node what a change will do. The result is empty if the node cannot say, as RabbitMQ cannot. The

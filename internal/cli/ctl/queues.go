@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+
+	"amqpd/internal/cli/binnotes"
 )
 
 // errNoQueue is RabbitMQ's error for a queue that does not exist.
@@ -13,6 +15,11 @@ var errNoQueue = errors.New("not_found")
 // purgeQueue implements rabbitmqctl purge_queue.
 func purgeQueue(c *call) error {
 	c.banner("Purging queue '%s' in vhost '%s' ...", c.args[0], c.vhost)
+	var q struct {
+		Ready int `json:"messages_ready"`
+	}
+	_ = c.get(path("queues", c.vhost, c.args[0])+"?columns=messages_ready", &q) // the purge reports its own errors
+	c.watchBin(binnotes.Scope{Vhost: c.vhost, Queue: c.args[0]}, q.Ready > 0)
 	err := c.delete(path("queues", c.vhost, c.args[0], "contents"))
 	if hasStatus(err, http.StatusNotFound) {
 		return errNoQueue
@@ -37,6 +44,7 @@ func deleteQueue(c *call) error {
 	}
 	err := c.get(where, &q)
 	if err == nil {
+		c.watchBin(binnotes.Scope{Vhost: c.vhost, Queue: c.args[0]}, q.Ready > 0)
 		err = c.delete(where + "?" + strings.Join(asked, "&"))
 	}
 	switch {

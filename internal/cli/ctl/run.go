@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/plumbing/terminal"
 )
 
@@ -61,6 +62,9 @@ type call struct {
 	warnedOfOutage bool   // see warnOfOutage
 	suggestion     string // a hint to print after the failure
 
+	bin            *binnotes.Watch // see watchBin
+	expectsRemoval bool
+
 	inReport bool // the command is a section of a report
 }
 
@@ -70,6 +74,8 @@ func Run(tool string, args []string, std IO) int {
 	c := &call{ctx: context.Background(), IO: std, tool: tool, given: args}
 	defer func() { c.node.close() }()
 	err := c.run()
+	// The command's own context has ended, and a command that has failed may have done a part of its work.
+	c.bin.Report(context.WithoutCancel(c.ctx), c.Err, c.expectsRemoval && err == nil)
 	if err == nil {
 		return 0
 	}

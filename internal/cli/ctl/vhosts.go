@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"amqpd/internal/cli/binnotes"
 	"amqpd/internal/policy"
 )
 
@@ -32,6 +33,7 @@ func addVhost(c *call) error {
 // deleteVhost implements rabbitmqctl delete_vhost.
 func deleteVhost(c *call) error {
 	c.banner(`Deleting vhost "%s" ...`, c.args[0])
+	c.watchBin(binnotes.Scope{Vhost: c.args[0]}, true)
 	err := c.delete(path("vhosts", c.args[0]))
 	if hasStatus(err, http.StatusNotFound) {
 		return noVhost(c.args[0])

@@ -60,6 +60,7 @@ type Options struct {
 type Result struct {
 	Messages int64 // that it has restored, or that a dry run would restore
 	WasDone  bool  // an earlier run has appended the archive, so nothing was changed
+	HasPurged bool // --replace has met messages
 }
 
 // callHook calls a function of Options, unless it is nil.
@@ -228,5 +229,5 @@ func (x *restoration) restore(definitions object, messages int64) (r Result, err
 		}
 	}
 	x.warnOfOmissions()
-	return Result{Messages: x.bar.Done()}, nil
+	return Result{Messages: x.bar.Done(), HasPurged: len(x.purges(false)) > 0}, nil
 }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"amqpd/internal/api/nodeclient"
@@ -45,19 +44,19 @@ func (f *Follower) Report(ctx context.Context) {
 	if err != nil {
 		dir = f.Dir
 	}
-	var newest newestQueue
+	var made time.Time // of the report that current has returned last
 	current := func() (standbyreport.Report, bool) {
-		newest.update(f)
 		s := f.Status()
-		r := s.report(started, f.clock.now())
-		r.Name, r.Dir, r.LastQueue = name, dir, newest.id
+		made = f.clock.now()
+		r := s.report(started, made)
+		r.Name, r.Dir = name, dir
 		return r, !s.LastRound.IsZero()
 	}
 	send := func(ctx context.Context, r standbyreport.Report) error {
 		return f.WithPrimary(ctx, func(node *nodeclient.Client) error {
 			// The primary adds the ages to the time of arrival, so they must include the search for a node that answers.
-			sent, waited := r, f.clock.now().UnixMilli()-r.Clock
-			sent.Clock, sent.PointAge = r.Clock+waited, max(r.PointAge+waited, 0)
+			sent := r
+			sent.PointAge = max(r.PointAge+f.clock.now().Sub(made).Milliseconds(), 0)
 			return node.Do(ctx, http.MethodPut, nodeclient.Path("standbys", f.Status().ID), sent, nil)
 		})
 	}
@@ -67,7 +66,7 @@ func (f *Follower) Report(ctx context.Context) {
 // report returns the parts of a report that follow from the status. now is by the clock that dates the points.
 func (s *Status) report(started, now time.Time) standbyreport.Report {
 	r := standbyreport.Report{
-		Interval: s.Interval.Milliseconds(), Keep: s.Keep.Milliseconds(), Exclude: s.Exclude, Clock: now.UnixMilli(),
+		Interval: s.Interval.Milliseconds(), Keep: s.Keep.Milliseconds(), Exclude: s.Exclude,
 		HasPoint: s.Point.Number != 0, Lacking: s.Lacking, More: s.More, Error: cmp.Or(s.RoundError, s.UpkeepError), Lost: s.Lost,
 	}
 	age := time.Since(started)
@@ -87,28 +86,8 @@ func (s *Status) report(started, now time.Time) standbyreport.Report {
 // A report's list of queues counts as cut only if it has the full length, so the status must not cut its lists shorter.
 const _ = uint(mostBehind - standbyreport.MostQueues)
 
-// newestQueue is the highest ID of a queue in a complete point.
-type newestQueue struct{ point, id uint64 }
-
-// update reads the newest point, unless a round is under way. An ID that is too low only makes the primary promise less.
-func (n *newestQueue) update(f *Follower) {
-	if !f.turn.TryLock() {
-		return
-	}
-	defer f.turn.Unlock()
-	if !f.state.Complete || f.state.Number == n.point {
-		return
-	}
-	*n = newestQueue{point: f.state.Number}
-	for key := range f.state.copies {
-		if id, err := strconv.ParseUint(key, 10, 64); err == nil { // the other keys belong to no queue
-			n.id = max(n.id, id)
-		}
-	}
-}
-
-// gist returns what must not wait for the next regular report, because findings and the questions before a purge depend on it.
-func gist(r standbyreport.Report) string { return fmt.Sprint(r.State(), r.LastQueue, r.Stale, r.Lost) }
+// gist returns what must not wait for the next regular report, because findings depend on it.
+func gist(r standbyreport.Report) string { return fmt.Sprint(r.State(), r.Stale, r.Lost) }
 
 func (p reporter) run(ctx context.Context) {
 	var (
@@ -150,7 +129,7 @@ func (p reporter) run(ctx context.Context) {
 	}
 }
 
-// sayFarewell keeps the primary from telling people that this standby could undo their purge.
+// sayFarewell lets the primary tell at once that this standby no longer protects it.
 func (p reporter) sayFarewell(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), farewellTimeout)
 	defer cancel()

@@ -49,7 +49,7 @@ func TestReporter_ReportsEveryMinuteAndLastingChanges(t *testing.T) {
 		at(80, func() { state.Error, refusal = "no majority", errors.New("no majority") })
 		at(87, func() { refusal = nil })
 		at(100, func() { state.Error = "" })
-		at(110, func() { state.LastQueue = 7 })
+		at(110, func() { state.Lost = "point 7" })
 		at(120, stop)
 		synctest.Wait()
 		want := []string{"1 current", "66 current", "85 failing", "90 failing", "100 current", "115 current", "120 stopped"}

@@ -5,38 +5,16 @@ import (
 	"testing"
 )
 
-func TestStandby_CardAndQuestions(t *testing.T) {
+func TestStandby_Card(t *testing.T) {
 	n := start(t)
 	n.Ask("PUT", "/api/queues/%2F/orders", `{"durable":true}`)
-	const fields = `"name":"dr1","dir":"/srv/points","interval":10000,"keep":86400000,"has_point":true,"point_age":4000,"last_queue":1000`
+	const fields = `"name":"dr1","dir":"/srv/points","interval":10000,"keep":86400000,"has_point":true,"point_age":4000`
 	n.Ask("PUT", "/api/standbys/ID1", `{`+fields+`}`)
 	p := n.asGuest()
 	p.says("Standby on dr1")
 	p.says("4 s old when reported")
 
-	p.visit("queues", "/", "orders")
-	p.press("More actions")
-	p.press("Purge messages")
-	p.says("can undo this with the standby on dr1")
-	p.says("--queue orders --append")
-	p.press("Cancel")
-	n.put("orders", 1, "%d")
-	p.visit("queues")
-	p.press("Select this page")
-	p.press("Purge")
-	p.says("--queue orders --append")
-	p.press("Cancel")
-	p.visit("vhosts", "/")
-	p.press("Delete virtual host")
-	p.says("--vhost / --overwrite")
-	p.press("Cancel")
-
 	n.Ask("PUT", "/api/standbys/ID1", `{`+fields+`,"ended":true,"error":"no space left on device","behind":[{"vhost":"/","name":"orders","lacking":7}]}`)
-	p.visit("queues", "/", "orders")
-	p.press("More actions")
-	p.press("Delete queue")
-	p.says("Do not count on undoing this: the standby on dr1 has stopped.")
-	p.press("Cancel")
 	p.visit("cluster")
 	p.says("orders lacks 7 messages")
 	p.says("no space left on device")

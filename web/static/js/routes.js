@@ -22,6 +22,7 @@ const table = [
   ['queues/:vhost/:name', page('queue', 'QueuePage')],
   ['health', page('health', 'Health')],
   ['timeline', page('timeline', 'TimelinePage')],
+  ['bin', page('bin', 'BinPage')],
   ['usage', page('usage', 'Usage')],
   ['topology', page('topology', 'Topology')],
   ['messages', page('messages', 'Messages')],

@@ -41,6 +41,7 @@ type Report struct {
 	Largest        []Holder                    // largest first
 	Files          map[string]map[string]int64 // bytes by node name and kind
 	Volumes        map[string]Volume           // by node name
+	Bins           map[string]int64            // by node name: the bytes that its bin holds, which are part of Files
 	ThrottledUsers []string                    // whose publishers wait for their max-publish-rate
 	Missing        []string                    // names of the nodes that have not answered
 }
@@ -68,6 +69,7 @@ func (r *Report) add(o Report) {
 	r.ThrottledUsers = append(r.ThrottledUsers, o.ThrottledUsers...)
 	maps.Copy(r.Files, o.Files)
 	maps.Copy(r.Volumes, o.Volumes)
+	maps.Copy(r.Bins, o.Bins)
 }
 
 // Local returns this node's report on some virtual hosts.

@@ -11,8 +11,9 @@ class ApiError extends Error {
    * @param {number} status 0 when the node did not answer
    * @param {string} reason the API's error text
    * @param {string} method @param {string} path
+   * @param {string} [body] the whole response, for its further fields
    */
-  constructor(status, reason, method, path) {
+  constructor(status, reason, method, path, body) {
     const { title, advice } = explain(status, reason);
     super(title);
     this.status = status;
@@ -20,6 +21,7 @@ class ApiError extends Error {
     this.advice = method !== 'GET' && (status === 0 || status === 502) ? `${advice} ${notRepeated}` : advice;
     this.method = method;
     this.path = path;
+    this.body = body;
   }
 }
 
@@ -70,7 +72,7 @@ export async function request(method, path, options = {}) {
     // A late response to an earlier session's request says nothing about the current session.
     const isCurrent = asker && asker.name === session()?.name && headers.Authorization === session().authorization;
     if (response.status === 401 && isCurrent && (text === '' || /Login failed/.test(text))) expire();
-    throw new ApiError(response.status, reasonOf(text), method, path);
+    throw new ApiError(response.status, reasonOf(text), method, path, text);
   }
   options.onResponse?.(response);
   if (options.text) return text;

@@ -14,6 +14,7 @@
  * @property {string} text
  * @property {string} [detail]
  * @property {number} [messages] that a purge, a deletion or a transfer has taken
+ * @property {string} [removal] the ID under which the bin may keep those
  * @property {string} [phase] of a finding: begin, worse or end
  * @property {number} [since] when a finding that ends began
  */
@@ -75,6 +76,7 @@ const labels = {
   'finding.unmute': 'change', 'failover.down': 'node down', failover: 'node back', alarm: 'alarm', finding: 'finding',
   refused: 'refused', login: 'login', logout: 'login', backup: 'backup', transfer: 'transfer', message: 'messages',
   'operation.apply': 'apply', operation: 'restore', 'operation.promote': 'promotion', 'operation.switch': 'switchover',
+  'bin.undo': 'undo', 'bin.forget': 'erased',
 };
 
 /**

@@ -38,6 +38,7 @@ export function ExchangePage({ vhost, name }) {
       ...(x?.messages_delayed ? [plural(x.messages_delayed, 'delayed message')] : []),
       'publishers that use it get an error and their channel is closed',
     ],
+    removes: x?.type === 'x-delayed-message' ? { vhost, queue: name } : undefined,
     run: () => del(path), said: `Exchange “${title}” deleted`, next: () => go(href(['exchanges'])),
   })));
   return html`

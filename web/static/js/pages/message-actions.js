@@ -3,6 +3,7 @@ import { html } from '../core/dom.js';
 import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
+import { expected, withBin } from '../ui/bin.js';
 import { readAgain } from '../ui/browse.js';
 import { Dialog, ask, attempt, confirm, say, useOneAtATime } from '../ui/dialog.js';
 import { Publish } from '../ui/publish.js';
@@ -45,11 +46,11 @@ export const deleteMessages = (target, chosen) => attempt(async () => {
     return;
   }
   const one = messages.length === 1;
-  await confirm({
+  await confirm(withBin({ vhost: target.vhost, queue: target.queue }, expected, {
     title: `Delete ${plural(messages.length, 'message')} from “${target.queue}”?`, action: one ? 'Delete message' : 'Delete messages',
     text: [...others, 'Deleted messages are not dead-lettered.'].join(' '), run: () => act(target, 'delete', messages, 'deleted'),
     lost: [one ? `1 message, at position ${messages[0].position}` : plural(messages.length, 'message')],
-  });
+  }));
 });
 
 /** @param {Target} target @param {object} m */

@@ -4,6 +4,7 @@ import { at, post } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { count, plural } from '../core/format.js';
 import { describe } from '../domain/search.js';
+import { withBin } from '../ui/bin.js';
 import { allMatches } from '../ui/browse.js';
 import { ask, attempt, confirm, say, useOneAtATime } from '../ui/dialog.js';
 import { Tick } from '../ui/forms.js';
@@ -13,6 +14,8 @@ import { TransferDialog } from './transfer-dialog.js';
 import { deleteMessages } from './message-actions.js';
 
 const maxDownload = 2 ** 30; // bytes; the browser holds the file until it is complete
+// A deletion runs in the background. It finds its first match within this many ms, as its preview has.
+const firstMatchTime = 20_000;
 
 // deleteMatches asks with the number of matches, and deletes neither more nor newer ones than it has counted.
 async function deleteMatches(vhost, queue, filter, signal) {
@@ -24,13 +27,13 @@ async function deleteMatches(vhost, queue, filter, signal) {
   }
   const amount = plural(preview.messages, 'message');
   const bounds = { limit: preview.messages, last_position: preview.last_position };
-  confirm({
+  confirm(withBin({ vhost, queue }, firstMatchTime, {
     title: `Delete ${amount} from “${queue}”?`, action: `Delete ${amount}`, lost: [`${amount} ${describe(filter)}`],
     text: [`The queue is in the virtual host “${vhost}”. Deleted messages are not dead-lettered.`, ...preview.notes]
       .join(' '),
     run: () => post(at('queues', vhost, queue, 'transfers'), { ...request, ...bounds }),
     said: 'Deletion started', next: refresh,
-  });
+  }));
 }
 
 // download saves messages as lines of JSON, which amqpd publish --json reads.

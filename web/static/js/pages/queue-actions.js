@@ -9,7 +9,7 @@ import { isUnreported, lastLength, waitsForNode, waysToDelete } from '../domain/
 import { Menu } from '../ui/menu.js';
 import { Dialog, ask, attempt } from '../ui/dialog.js';
 import { confirmLoss } from '../ui/loss.js';
-import { Undo } from '../ui/undo.js';
+import { expected, withBin } from '../ui/bin.js';
 import { ChangeArguments } from './queue-arguments.js';
 
 const where = (q) => at('queues', q.vhost, q.name);
@@ -30,8 +30,6 @@ const Refusal = ({ title, text, ways = [], done }) => html`
     </div>
   <//>`;
 
-const undo = (q) => () => html`<${Undo} vhost=${q.vhost} queues=${[q.name]} />`;
-
 const unknownLoss = (q) => `an unknown number of messages. ${lastLength(q)}`;
 
 /** @returns {import('../ui/loss.js').Question|undefined} */
@@ -47,7 +45,6 @@ function purge(q) {
     text: 'Unacknowledged messages are kept. Purged messages are not dead-lettered.',
     lost: isUnreported(q) ? [unknownLoss(q)] : states.map((state) => plural(amount(state), `${state} message`)),
     messages: isUnreported(q) ? undefined : states.reduce((sum, state) => sum + amount(state), 0),
-    more: undo(q),
     run: (params) => del(`${where(q)}/contents`, { params }), said: `Queue “${q.name}” purged`, next: refresh,
   };
 }
@@ -67,13 +64,17 @@ function remove(q) {
   if (q.consumers > 0) lost.push(`${plural(q.consumers, 'consumer')} will be cancelled`);
   return {
     title: `Delete the queue “${q.name}”?`, action: 'Delete queue', lost, messages,
-    word: messages === undefined || messages > 1000 ? q.name : undefined, more: undo(q),
+    word: messages === undefined || messages > 1000 ? q.name : undefined,
     run: (params) => del(where(q), { params, parts: [at('stream', q.vhost, q.name)] }),
     said: `Queue “${q.name}” deleted`, next: () => go(href(['queues'])),
   };
 }
 
-const withFreshCount = (q, questionOf) => confirmLoss(`${where(q)}?last_known=true`, questionOf);
+const withFreshCount = (q, questionOf) => confirmLoss(`${where(q)}?last_known=true`, (fresh) => {
+  const question = questionOf(fresh);
+  if (!question || fresh.exclusive) return question; // the bin leaves exclusive queues alone
+  return withBin({ vhost: q.vhost, queue: q.name }, question.messages === 0 ? 0 : expected, question);
+});
 
 // showPublish opens the tab with the publish form and moves the focus into it.
 function showPublish() {

@@ -3,12 +3,11 @@ import { html, cx, useState, useEffect, useRef } from '../core/dom.js';
 import { at, get, request } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { count, plural } from '../core/format.js';
-import { group } from '../core/group.js';
 import { planColumns } from '../domain/bulk.js';
 import { Badge, Loading, Note } from '../ui/parts.js';
 import { Field, Form } from '../ui/forms.js';
 import { Dialog, say } from '../ui/dialog.js';
-import { Undo } from '../ui/undo.js';
+import { BinOutlook, expected, watchBin } from '../ui/bin.js';
 
 const parallel = 3; // requests; a browser has six connections to a host
 const largeLoss = 1000; // messages, above which the user must type a word
@@ -67,13 +66,6 @@ function Loss({ steps }) {
     <//>`;
 }
 
-// Undos has one note for each virtual host in which messages are lost, because a restore of queues takes one virtual host.
-function Undos({ steps, several }) {
-  const names = group(steps.filter((s) => s.loses > 0), (s) => s.queue.vhost, (s) => s.queue.name);
-  return [...names].map(([vhost, queues]) => html`
-    <${Undo} key=${vhost} vhost=${vhost} queues=${queues} showsVhost=${several} />`);
-}
-
 /**
  * Closing the dialog stops the action after the requests that are under way.
  * @param {{action: object, queues: {vhost: string, name: string}[], several: boolean, settled: (queue: object) => void, done: Function}} props
@@ -91,9 +83,12 @@ export function BulkDialog({ action, queues, several, settled, done }) {
   }, []);
   const todo = (steps || []).filter((s) => s.request);
   const word = todo.reduce((n, s) => n + (s.loses ?? 0), 0) > largeLoss ? action.verb.toLowerCase() : '';
+  const loses = todo.some((s) => s.loses > 0);
+  const scope = several ? {} : { vhost: queues[0]?.vhost };
   const outcome = (n) => `${count(n)} of ${plural(queues.length, 'queue')} ${action.past}`;
   const send = async () => {
     setTaken(0);
+    const report = action.danger ? await watchBin(scope) : null;
     const results = await mapWhile(todo, () => open.current, async (step) => {
       const failure = await take(step);
       if (!failure) settled(step.queue);
@@ -102,6 +97,7 @@ export function BulkDialog({ action, queues, several, settled, done }) {
     });
     refresh();
     const failed = results.filter(Boolean);
+    report?.(results.some((failure, i) => !failure && todo[i].loses > 0) ? expected : 0);
     if (failed.length > 0 && open.current) {
       setFailures(failed);
       return;
@@ -122,7 +118,7 @@ export function BulkDialog({ action, queues, several, settled, done }) {
           <p>${action.text}</p>
           <${Steps} steps=${[...steps].sort((a, b) => Number(b.loses > 0) - Number(a.loses > 0))} several=${several} />
           <${Loss} steps=${todo} />
-          <${Undos} steps=${todo} several=${several} />
+          ${loses && html`<${BinOutlook} scope=${scope} />`}
           ${word && html`<${Field} label=${`Type “${word}” to confirm`} value=${typed} set=${setTyped} />`}
         <//>`}
       ${failures && html`

@@ -8,6 +8,7 @@ import { go, href, queueHref } from '../core/router.js';
 import { count, plural } from '../core/format.js';
 import { Fold, Loaded } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
+import { expected, withBin } from '../ui/bin.js';
 import { confirmLoss } from '../ui/loss.js';
 import { trackingPath, behind } from './stream.js';
 
@@ -29,7 +30,7 @@ const columns = (vhost) => [
   { id: 'lag', label: 'Lag by group', cell: (p) => html`<${Lag} vhost=${vhost} name=${p.name} />` },
 ];
 
-const remove = (path) => confirmLoss(path, (s) => ({
+const remove = (path) => confirmLoss(path, (s) => withBin({ vhost: s.vhost }, s.messages > 0 ? expected : 0, {
   title: `Delete the super stream “${s.name}”?`, action: 'Delete super stream', word: s.messages > 1000 ? s.name : undefined,
   lost: ['its exchange', plural(s.partitions.length, 'partition'), plural(s.messages ?? 0, 'message'), 'the offsets of its groups'],
   messages: s.messages ?? 0,

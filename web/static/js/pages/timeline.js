@@ -4,14 +4,18 @@ import { query } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
 import { exchangeHref, go, href, queueHref, useRoute } from '../core/router.js';
 import { clock, count, plural, time } from '../core/format.js';
+import { contentsOf } from '../domain/bin.js';
 import { badgeOf, byDay } from '../domain/timeline.js';
 import { Page, Badge, Empty, Fold, Loaded, Note } from '../ui/parts.js';
 import { Field, Form, Select, Tick, useForm } from '../ui/forms.js';
 import { useVhosts } from '../ui/choices.js';
+import { useBin } from '../ui/bin.js';
+import { undoRemoval } from '../ui/bin-actions.js';
 import { useScope } from '../ui/shell.js';
 
 /**
  * @typedef {import('../domain/timeline.js').TimelineEvent} TimelineEvent
+ * @typedef {Map<string, import('../domain/bin.js').Removal>} Removals those in the bin, by ID
  * @typedef {Record<string,string>} Search the parameters in the URL; from and to are ms since 1970
  */
 
@@ -25,7 +29,7 @@ const around = 15 * 60 * 1000;
 /** @type {[kinds: string, label: string][]} */
 const kinds = [
   ['', 'all kinds'], ['alarm,finding', 'alarms and findings'], ['node,failover', 'crashes, restarts and failovers'],
-  ['queue.purge,queue.delete,message.delete,transfer', 'purges, deletions and moves'],
+  ['queue.purge,queue.delete,message.delete,transfer,bin', 'purges, deletions and moves'],
   ['policy,operator-policy', 'policies'], ['user,permission,topic-permission,vhost', 'users and virtual hosts'],
   ['refused', 'refusals'],
 ];
@@ -98,8 +102,16 @@ function objectLink(e) {
 /** @param {{at: number}} props */
 const Time = ({ at }) => html`<time datetime=${new Date(at).toISOString()}>${clock(at)}</time>`;
 
-/** @param {{events: TimelineEvent[]}} props the events that are folded into the row of a similar one */
-function Similar({ events }) {
+/** @param {{event: TimelineEvent, removals: Removals}} props */
+function UndoButton({ event, removals }) {
+  const removal = !event.kind.startsWith('bin.') && removals.get(event.removal);
+  return removal && html`
+    <button type="button" class="btn small" aria-label=${`Undo: ${contentsOf(removal)}`}
+      onClick=${() => undoRemoval(removal)}>Undo</button>`;
+}
+
+/** @param {{events: TimelineEvent[], removals: Removals}} props events are folded into the row of a similar one */
+function Similar({ events, removals }) {
   const [open, setOpen] = useState(false);
   const objects = [...new Set(events.map((e) => e.object).filter(Boolean))];
   const rest = objects.length > namedObjects ? ' …' : '';
@@ -113,13 +125,13 @@ function Similar({ events }) {
       </summary>
       <ol>${open && events.map((e) => html`
         <li key=${e.id}>
-          <${Time} at=${e.timestamp} /> ${e.text} <span class="more">${e.detail}</span>
+          <${Time} at=${e.timestamp} /> ${e.text} <span class="more">${e.detail}</span> <${UndoButton} event=${e} removals=${removals} />
         </li>`)}</ol>
     </details>`;
 }
 
-/** @param {{series: TimelineEvent[], search: Search}} props */
-function Row({ series, search }) {
+/** @param {{series: TimelineEvent[], search: Search, removals: Removals}} props */
+function Row({ series, search, removals }) {
   const [e] = series;
   const { label, tone } = badgeOf(e);
   const without = href(['timeline'], { ...search, kind: [search.kind, `-${e.kind}`].filter(Boolean).join(',') });
@@ -131,11 +143,12 @@ function Row({ series, search }) {
         <p class=${e.severity === 'info' ? '' : 'strong'}>${e.text}</p>
         ${e.detail && html`<p class="more">${e.detail}</p>`}
         <p class="more links">
+          <${UndoButton} event=${e} removals=${removals} />
           ${objectLink(e)}
           ${series.length > 1 && html`<a href=${without}>Hide ${e.kind} events</a>`}
           ${e.vhost && e.vhost !== '/' && html`<span>in ${e.vhost}</span>`}
         </p>
-        ${series.length > 1 && html`<${Similar} events=${series.slice(1)} />`}
+        ${series.length > 1 && html`<${Similar} events=${series.slice(1)} removals=${removals} />`}
       </div>
     </li>`;
 }
@@ -151,6 +164,10 @@ function Row({ series, search }) {
  */
 function Events({ page, search, first, routine, poll }) {
   const scope = scopeOf(search);
+  const bin = useBin({}, true);
+  /** @type {Removals} */
+  const removals = new Map(bin.data?.removals.map((r) => [r.id, r]));
+  useEffect(() => { bin.again(); }, [page]); // a new event may have a new removal
   const older = href(['timeline'], { ...search, cursor: page.cursor });
   return html`
     ${page.missing_nodes.length > 0 && html`
@@ -182,7 +199,7 @@ function Events({ page, search, first, routine, poll }) {
         <//>`}
       ${byDay(page.events).map(([day, rows]) => html`
         <h3>${day}</h3>
-        <ol>${rows.map((series) => html`<${Row} key=${series[0].id} series=${series} search=${search} />`)}</ol>`)}
+        <ol>${rows.map((series) => html`<${Row} key=${series[0].id} series=${series} search=${search} removals=${removals} />`)}</ol>`)}
       ${page.cursor && html`<p class="tools"><a class="btn small" href=${older}>Show older events</a></p>`}
     </section>`;
 }

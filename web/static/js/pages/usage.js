@@ -56,7 +56,7 @@ const holderColumns = [
 const nodeColumns = [
   { id: 'name', label: 'Name', by: (n) => n.name, cell: (n) => html`<${NodeName} name=${n.name} />` },
   size('Total', (n) => n.used_bytes), ...['Messages', 'Streams', 'Transient', 'Definitions', 'History', 'Other'].map(kind),
-  size('Outside', (n) => n.outside_bytes),
+  size('Outside', (n) => n.outside_bytes), size('In the bin', (n) => n.bin_bytes),
 ];
 
 /** The page. */
@@ -78,7 +78,7 @@ export function Usage() {
             empty=${html`<${Empty} title="No messages are stored" />`} />
         <//>
         ${use.nodes.length > 0 && html`
-          <${Card} title="Files on each node" lead="With replicas, and space that is reserved or yet to be compacted. Outside is the rest of the volume." flush>
+          <${Card} title="Files on each node" lead="With replicas, and space that is reserved or yet to be compacted. Outside is the rest of the volume. What is in the bin is part of the other columns." flush>
             <${SmallTable} label="files" columns=${nodeColumns} rows=${use.nodes} keyOf=${(n) => n.name} stacks />
           <//>`}`}<//>
     <//>`;

@@ -14,7 +14,7 @@ import { useFindings } from '../ui/findings.js';
 import { Permissions } from '../ui/permissions.js';
 import { attempt } from '../ui/dialog.js';
 import { confirmLoss } from '../ui/loss.js';
-import { Undo } from '../ui/undo.js';
+import { expected, withBin } from '../ui/bin.js';
 
 const start = (vhost, node) => attempt(() => post(at('vhosts', vhost, 'start', node)), 'Virtual host started').then(refresh);
 
@@ -45,14 +45,13 @@ export function VhostPage({ name }) {
   const queues = usePoll(at('queues', name) + '?page=1&page_size=1&columns=name');
   const someDown = useFindings().cluster.data?.queues_down > 0;
   const v = poll.data;
-  const remove = () => confirmLoss(path, ({ messages = 0 }) => ({
+  const remove = () => confirmLoss(path, ({ messages = 0 }) => withBin({ vhost: name }, expected, {
     title: `Delete the virtual host “${name}”?`, action: 'Delete virtual host', word: name, messages,
     lost: [
       queues.data ? plural(queues.data.total_count, 'queue') : 'all its queues',
       plural(messages, 'message') + (someDown ? ', and those in queues that are unavailable now' : ''),
       'all its exchanges, bindings, policies, limits and permissions', 'clients in it are disconnected',
     ],
-    more: () => html`<${Undo} vhost=${name} />`,
     run: (params) => del(path, { params, parts: [at('queues', name)] }),
     said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),
   }));

@@ -7,6 +7,7 @@ import { post, query } from '../core/api.js';
 import { queueHref, exchangeHref } from '../core/router.js';
 import { count, plural } from '../core/format.js';
 import { allowance, countedAgain } from '../domain/loss.js';
+import { expected, withBin } from './bin.js';
 import { Badge, Note, ErrorNote } from './parts.js';
 import { confirm, say } from './dialog.js';
 
@@ -23,7 +24,8 @@ export const previewOf = (change, params, signal) => post(`/preview${change.path
 /**
  * Asks whether to make a change, and makes it. The dialog shows the preview's warnings, and offers its fixes.
  * It asks again if the change would drop many more messages at the click.
- * @param {Change} change @param {object} preview @param {Parameters<typeof confirm>[0]} question
+ * @param {Change} change @param {object} preview
+ * @param {Parameters<typeof confirm>[0] & {removes?: import('./bin.js').Scope}} question removes is for a deletion that takes messages
  * @returns {Promise<{done: boolean, fix?: object}>} fix is the one that was chosen instead of the change
  */
 export async function confirmChange(change, preview, question) {
@@ -34,13 +36,15 @@ export async function confirmChange(change, preview, question) {
     <${Fixes} fixes=${preview.fixes} choose=${(chosen) => { fix = chosen; close(false); }} />
     <${Objects} change=${change} first=${preview} />`;
   let grown;
+  const { said, next, removes = preview.queues.drops_messages > 0 ? {} : undefined, ...rest } = question;
+  const plain = { ...rest, lost: [...preview.warnings, ...question.lost || []], more };
+  const asked = removes ? withBin(removes, expected, plain) : plain;
   const run = async () => {
     const fresh = await previewOf(change);
     if (dropped(fresh) > allowance(dropped(preview))) grown = fresh;
-    else await question.run();
+    else await asked.run();
   };
-  const { said, next, ...rest } = question;
-  const done = await confirm({ ...rest, run, lost: [...preview.warnings, ...question.lost || []], more });
+  const done = await confirm({ ...asked, run });
   if (done && grown) return confirmChange(change, grown, { ...question, notice: countedAgain });
   if (done && said) say(said);
   if (done) next?.();

@@ -16,7 +16,7 @@ function draw() {
     ${open.map((d) => html`<${d.component} key=${d.id} ...${d.props} done=${d.done} />`)}
     <div class="toasts" role="status" aria-live="polite">${toasts.map((t) => html`
       <div key=${t.id} class=${cx('toast', t.bad && 'bad')}>
-        <div><span>${t.text}</span>${t.more && html`<small>${withManualLinks(t.more)}</small>`}</div>
+        <div><span>${t.text}</span>${t.more && html`<small>${withManualLinks(t.more)}</small>`}${t.controls && html`<div class="row" onClick=${() => drop(t.id)}>${t.controls}</div>`}</div>
         <button type="button" class="btn quiet small icon" aria-label="Dismiss" onClick=${() => drop(t.id)}><${Icon} name="close" /></button>
       </div>`)}
     </div>`, host);
@@ -30,6 +30,11 @@ function drop(id) {
 /** Shows a toast that confirms an action. @param {string} text @param {string} [more] */
 export function say(text, more) {
   toast({ text, more }, 5000);
+}
+
+/** Shows a toast with buttons or links, which stays longer. @param {string} text @param {*} controls */
+export function offer(text, controls) {
+  toast({ text, controls }, 15000);
 }
 
 // sayError shows an error toast with advice.
@@ -130,7 +135,7 @@ export function Dialog({ title, wide, class: className, done, children }) {
     </dialog>`;
 }
 
-function Confirm({ title, notice, text, details, lost, more, action, word, run, done }) {
+function Confirm({ title, notice, text, details, lost, lostTitle = 'What will be lost', more, action, word, run, done }) {
   const [typed, setTyped] = useState('');
   const [error, setError] = useState(null);
   const [busy, setBusy] = useState(false);
@@ -156,7 +161,7 @@ function Confirm({ title, notice, text, details, lost, more, action, word, run, 
         ${lost?.length > 0 && html`
           <div class="note warn">
             <${Icon} name="warn" />
-            <div class="grow"><p class="strong">What will be lost</p><ul class="bullets">${lost.map((l) => html`<li>${l}</li>`)}</ul></div>
+            <div class="grow"><p class="strong">${lostTitle}</p><ul class="bullets">${lost.map((l) => html`<li>${l}</li>`)}</ul></div>
           </div>`}
         ${more?.(done)}
         ${word && html`
@@ -173,8 +178,8 @@ function Confirm({ title, notice, text, details, lost, more, action, word, run, 
 
 /**
  * Asks for confirmation of a destructive action, lists what will be lost, and runs the action.
- * @param {{title: string, notice?: string, text?: string, details?: string[], lost?: string[], more?: (close: Function) => *, action: string, word?: string,
- *   run: () => Promise<*>, said?: string, next?: () => void}} props
+ * @param {{title: string, notice?: string, text?: string, details?: string[], lost?: string[], lostTitle?: string,
+ *   more?: (close: Function) => *, action: string, word?: string, run: () => Promise<*>, said?: string, next?: () => void}} props
  * notice says why it asks again; more returns further content; word must be typed to confirm; said is the success toast; next runs afterwards
  * @returns {Promise<boolean>} whether it was done
  */

@@ -59,7 +59,7 @@ const main = [
 ];
 /** @type {Link[]} */
 const extra = [
-  ['health', 'Health', 'health'], ['timeline', 'Timeline', 'timeline'],
+  ['health', 'Health', 'health'], ['timeline', 'Timeline', 'timeline'], ['bin', 'Bin', 'trash'],
   ['cluster', 'Cluster', 'node', ['cluster', 'nodes']], ['topology', 'Topology', 'topology'],
   ['messages', 'Messages', 'messages', ['messages', 'stream', 'retained', 'trace']],
   ['usage', 'Usage', 'usage'],

@@ -1,5 +1,5 @@
 # A standby in the image, as the chart runs it: user 999, a read-only root, and the primary's URL in a variable. The command goes
-# through the entry point, as with docker run. The primary is told of the standby, and the command that it advises undoes a purge.
+# through the entry point, as with docker run. The primary is told of the standby, and a restore from its directory refills a queue.
 build
 login=admin:secret url=http://admin:secret@primary:15672
 pod primary
@@ -16,9 +16,10 @@ eventually reported current
 on node curl -fsS standby-b:15693/metrics | grep '^amqpd_standby_point_messages{.*standby="standby-b"} 1$' || fail "the standby's metrics lack the point"
 on node curl -fsS 127.0.0.1:15692/metrics | grep '^amqpd_standby_failing{standby="standby-b",.*} 0$' || fail "the node's metrics lack the standby"
 
-undo=$(on standby amqpd queue purge orders --yes 2>&1 | grep -o 'amqpd restore .*') || fail "the purge does not say how to undo it"
-on standby sh -c "${undo% URL} $url" || fail "$undo"
-kept node $login || fail "the purge is not undone"
+before=$(date -u +%Y-%m-%dT%H:%M:%S.%3NZ)
+on standby amqpd queue purge orders --yes || fail "the purge has failed"
+on standby amqpd restore /standby/points --at "$before" --queue orders --append --url "$url" || fail "the restore has failed"
+kept node $login || fail "the messages are not back"
 
 stop standby
 reported stopped || fail "the primary does not know that the standby has stopped"

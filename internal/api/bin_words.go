@@ -1,0 +1,30 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+)
+
+// The headers of the response to GET /api/bin.
+const (
+	// BinTimeHeader has the seconds for which the answering node keeps a removal. With 0 its bin is off.
+	BinTimeHeader = "Amqpd-Bin-Time"
+	// MissingNodesHeader names the nodes that did not answer, with commas between them. The list lacks what they keep.
+	MissingNodesHeader = "Amqpd-Missing-Nodes"
+)
+
+// Shortfall says what an undo has not brought back, or returns "" if all is back.
+func (u *Undone) Shortfall() string {
+	var parts []string
+	if u.Left > 0 {
+		parts = append(parts, fmt.Sprintf("the bin still has %d of the messages", u.Left))
+	}
+	parts = append(parts, u.Problems...)
+	if u.Damaged > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the messages could not be read from the disk", u.Damaged))
+	}
+	if len(u.Skipped) > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the bindings could not be brought back", len(u.Skipped)))
+	}
+	return strings.Join(parts, "; ")
+}

@@ -1,0 +1,113 @@
+package binnotes
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"amqpd/internal/api"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/plumbing/terminal"
+)
+
+const (
+	// Another node applies a change of the definitions a moment after the answer, so a removal that is expected but not listed
+	// is looked for again, after each lookPause and for up to lookTime.
+	lookPause = 50 * time.Millisecond
+	lookTime  = time.Second
+	// mostTold limits the removals that a report describes. A policy can lower the limit of thousands of queues.
+	mostTold = 10
+)
+
+// Watch remembers what was in the bin before a change. A nil Watch stands for a broker without a bin, and says nothing.
+type Watch struct {
+	node   *nodeclient.Client
+	scope  Scope
+	isOff  bool
+	before map[string]bool // by ID
+}
+
+// Begin lists the bin before a change. It returns nil if that fails, because the change must work without the bin.
+func Begin(ctx context.Context, node *nodeclient.Client, scope Scope) *Watch {
+	l, err := List(ctx, node, scope)
+	if err != nil {
+		return nil
+	}
+	w := &Watch{node: node, scope: scope, isOff: l.Time == 0, before: map[string]bool{}}
+	for _, r := range l.Removals {
+		w.before[r.ID] = true
+	}
+	return w
+}
+
+// Outlook says, for a question, whether the bin is likely to keep what a change removes. It returns "" if that is not known.
+func Outlook(ctx context.Context, node *nodeclient.Client, scope Scope) string {
+	l, err := List(ctx, node, scope)
+	switch {
+	case err != nil:
+		return ""
+	case l.Time == 0:
+		return "The bin is off, so this cannot be undone."
+	}
+	return fmt.Sprintf("If the bin has room, it keeps what this removes at once for %s, and amqpd undo brings that back.", shortDuration(l.Time))
+}
+
+// shortDuration writes 24h0m0s as 24h.
+func shortDuration(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}
+
+// Report prints what the bin has kept since Begin. isExpected means that the change is known to have removed messages, so that
+// the report also has to say if nothing was kept.
+func (w *Watch) Report(ctx context.Context, to io.Writer, isExpected bool) {
+	if w == nil {
+		return
+	}
+	for _, line := range w.lines(ctx, isExpected) {
+		fmt.Fprintln(to, terminal.Printable(line))
+	}
+}
+
+func (w *Watch) lines(ctx context.Context, isExpected bool) []string {
+	l, err := w.added(ctx)
+	deadline := time.Now().Add(lookTime)
+	for err == nil && len(l.Removals) == 0 && isExpected && !w.isOff && time.Now().Before(deadline) {
+		time.Sleep(lookPause)
+		l, err = w.added(ctx)
+	}
+	switch {
+	case len(l.Removals) > 0:
+		return describe(l.Removals)
+	case !isExpected:
+		return nil
+	case err != nil:
+		return []string{fmt.Sprintf("The bin could not be read (%v). To see what it has kept, run: amqpd undo", err)}
+	case l.Missing != "":
+		return []string{fmt.Sprintf("The bin of %s could not be read. To see what it has kept, run later: amqpd undo", l.Missing)}
+	case w.isOff:
+		return []string{"Nothing was kept for an undo, because the bin is off."}
+	}
+	return []string{"The bin has kept nothing of this that you may read. For what it keeps, see: amqpd help run/undo"}
+}
+
+// added lists the removals that are new since Begin. Dead letters are left out, because they arrive without any command.
+func (w *Watch) added(ctx context.Context) (Listing, error) {
+	l, err := List(ctx, w.node, w.scope)
+	l.Removals = slices.DeleteFunc(l.Removals, func(r api.Removal) bool { return w.before[r.ID] || r.Reason == api.DeadLetters })
+	return l, err
+}
+
+func describe(removals []api.Removal) (lines []string) {
+	for _, r := range removals[:min(len(removals), mostTold)] {
+		lines = append(lines,
+			fmt.Sprintf("The bin keeps %s until %s.", Contents(&r), Clock(r.Until)),
+			fmt.Sprintf("  To undo: amqpd undo %s    To erase now: amqpd undo %[1]s --forget", r.ID))
+	}
+	if others := len(removals) - mostTold; others > 0 {
+		lines = append(lines, fmt.Sprintf("The bin also keeps %s. To list all, run: amqpd undo", terminal.Counted(int64(others), "further removal")))
+	}
+	return lines
+}

@@ -1,0 +1,330 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/api"
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/binnotes"
+	"amqpd/internal/plumbing/terminal"
+)
+
+const undoHelp = `Bring back what a purge, a deletion or a lowered limit has removed. The bin keeps that for a day.
+
+Without an ID, the command lists the bin, newest first: all virtual hosts, unless --vhost names one.
+With an ID, it asks, declares what was deleted, and puts the messages back behind those that the queue
+has now. What finds no room stays in the bin, so you can repeat the command. --forget erases instead.`
+
+// undoPause is the time between two looks at the progress of an undo.
+const undoPause = 500 * time.Millisecond
+
+// undoer is amqpd undo, with its flags.
+type undoer struct {
+	consent
+	queue, to string
+	forget    bool
+}
+
+func undoCommand() *cobra.Command {
+	var u undoer
+	cmd := &cobra.Command{
+		Use:   "undo [ID]",
+		Short: "Bring back purged messages and deleted queues",
+		Long:  undoHelp,
+		Example: `  amqpd undo                                     # list what can be brought back
+  amqpd undo 3f9c2a71b0de
+  amqpd undo 3f9c2a71b0de --to orders.check      # into another queue, to look first
+  amqpd undo 3f9c2a71b0de --forget               # erase it now`,
+	}
+	cmd.Flags().StringVar(&u.queue, "queue", "", "list only the removals of the queue with this `name`")
+	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue`, in --vhost if that is given")
+	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal, so that nobody can undo it")
+	return newCommand(u.addFlags(cmd), u.run)
+}
+
+func (u *undoer) run(c *call, args []string) error {
+	if err := u.checkFlags(c.cmd, args); err != nil {
+		return err
+	}
+	if !c.cmd.Flags().Changed("vhost") { // a context must not hide a deleted virtual host, or send messages to another
+		c.vhost = ""
+	}
+	if err := c.connect(); err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		return u.list(c)
+	}
+	r, err := c.findRemoval(args[0])
+	if err != nil {
+		return err
+	}
+	if u.to == "" && c.vhost != "" && c.vhost != r.Vhost {
+		return fmt.Errorf("the removal %s is not from the virtual host %q; leave out --vhost, or name a queue there with --to", r.ID, c.vhost)
+	}
+	if u.forget {
+		return u.erase(c, r)
+	}
+	return u.undo(c, r)
+}
+
+func (u *undoer) checkFlags(cmd *cobra.Command, args []string) error {
+	given := cmd.Flags().Changed
+	switch {
+	case len(args) == 0 && (given("to") || u.forget || u.yes || u.dryRun):
+		return usageError("ID is missing; amqpd undo without flags lists the removals with their IDs")
+	case len(args) > 0 && args[0] == "":
+		return usageError("ID cannot be empty")
+	case len(args) > 0 && given("queue"):
+		return usageError("--queue only filters the list; --to names a queue for the messages")
+	case given("to") && u.forget:
+		return usageError("--forget erases the messages, so it cannot obey --to")
+	case given("to") && u.to == "":
+		return usageError("--to cannot be empty")
+	case given("queue") && u.queue == "":
+		return usageError("--queue cannot be empty")
+	}
+	return nil
+}
+
+// listBin is binnotes.List with an error for a broker that has no bin.
+func (c *call) listBin(scope binnotes.Scope) (binnotes.Listing, error) {
+	l, err := binnotes.List(c.ctx, c.node, scope)
+	if nodeclient.HasStatus(err, http.StatusNotFound) && !c.isRabbitMQ() {
+		return l, fmt.Errorf("%s has no bin; ask a node that runs amqpd 0.10.0 or later", c.node.Node)
+	}
+	return l, err
+}
+
+func (u *undoer) list(c *call) error {
+	l, err := c.listBin(binnotes.Scope{Vhost: c.vhost, Queue: u.queue})
+	if err != nil {
+		return err
+	}
+	if l.Missing != "" {
+		c.say("The list lacks what %s may keep, because there was no answer from there.", l.Missing)
+	}
+	if l.Time == 0 {
+		c.say("The bin of %s is off: bin-time is 0, or an upgrade is not final yet.", c.node.Node)
+	}
+	switch {
+	case c.json:
+		return c.printJSON(l.Removals)
+	case len(l.Removals) == 0 && c.vhost+u.queue != "":
+		c.say("The bin has no such removals.")
+	case len(l.Removals) == 0:
+		c.say("The bin has nothing that you may read.")
+	default:
+		printRemovals(c, l.Removals)
+		c.say("To bring one back, run: amqpd undo ID")
+	}
+	return nil
+}
+
+func printRemovals(c *call, removals []api.Removal) {
+	table := terminal.NewTable("ID", "REMOVED", "WHAT", "VHOST", "NAME", ">MESSAGES", "BY", "KEPT UNTIL")
+	for _, r := range removals {
+		what := strings.ReplaceAll(string(r.Reason), "-", " ")
+		if r.Reason == api.Deleted {
+			what += " " + string(r.Kind)
+		}
+		if r.Incomplete {
+			what += " (partly kept)"
+		}
+		vhost := cmp.Or(r.Vhost, "-")
+		if r.VhostReplaced {
+			vhost += " (former)"
+		}
+		table.Add(r.ID, binnotes.Clock(r.At), what, vhost, cmp.Or(r.Queue, "-"), terminal.Number(r.Messages), cmp.Or(r.User, "-"), binnotes.Clock(r.Until))
+	}
+	table.Print(c.out)
+}
+
+func (c *call) findRemoval(id string) (*api.Removal, error) {
+	l, err := c.listBin(binnotes.Scope{})
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(l.Removals, func(r api.Removal) bool { return r.ID == id })
+	switch {
+	case i >= 0:
+		return &l.Removals[i], nil
+	case l.Missing != "":
+		return nil, fmt.Errorf("no node that answers has the removal %q, but %s may have it; try again when all nodes are back", id, l.Missing)
+	}
+	return nil, fmt.Errorf("the bin has no removal %q that you may read: it may have been undone or forgotten, or its time is over; amqpd undo lists the bin", id)
+}
+
+// confirmIn is confirm for a change in a virtual host that the command line does not name. vhost may be "" if it is not known.
+func (c *call) confirmIn(vhost string, k consent, p plan) (bool, error) {
+	if vhost != "" {
+		c.where = place(c.node.ClusterName(c.ctx), "virtual host "+vhost)
+	}
+	return c.confirm(k, p)
+}
+
+func (u *undoer) erase(c *call, r *api.Removal) error {
+	p := plan{question: "Erase the removal?", losses: []string{"This erases " + binnotes.Contents(r) + ". Nobody can undo that."}, preview: r}
+	if proceed, err := c.confirmIn(r.Vhost, u.consent, p); !proceed {
+		return err
+	}
+	if err := c.do(http.MethodDelete, path("bin", r.ID), nil, nil); err != nil {
+		return err
+	}
+	return c.report(r, "Erased %s.", binnotes.Contents(r))
+}
+
+func (u *undoer) undo(c *call, r *api.Removal) error {
+	switch {
+	case u.to == "" && r.Reason == api.Undefined:
+		return errors.New("the queue of these messages is not known, so name one with --to")
+	case u.to != "" && r.Kind == api.RemovedVhost:
+		return errors.New("the messages of a virtual host return to their own queues, so the command cannot obey --to")
+	}
+	if proceed, err := c.confirmIn(cmp.Or(c.vhost, r.Vhost), u.consent, u.plan(r)); !proceed {
+		return err
+	}
+	done, err := u.send(c, r)
+	if err != nil {
+		return err
+	}
+	sentence := "Brought back " + terminal.Counted(done.Returned, "message")
+	if done.Declared > 0 {
+		sentence += ", and declared " + terminal.Counted(int64(done.Declared), "missing definition")
+	}
+	if err := c.report(done, "%s.", sentence); err != nil {
+		return err
+	}
+	noteUndone(c, r, done)
+	switch shortfall := done.Shortfall(); {
+	case done.Left > 0 || len(done.Problems) > 0:
+		return fmt.Errorf("the undo is not complete: %s. Then repeat the command", shortfall)
+	case shortfall != "":
+		return fmt.Errorf("the undo is not complete: %s", shortfall)
+	}
+	return nil
+}
+
+func (u *undoer) plan(r *api.Removal) plan {
+	p := plan{question: "Undo the removal?", preview: r}
+	if u.to == "" {
+		p.effects = append(p.effects, "This brings back "+binnotes.Contents(r)+".")
+	} else {
+		p.effects = append(p.effects, fmt.Sprintf("The bin has %s. The messages go to the queue %q, which is declared if it is missing.", binnotes.Contents(r), u.to))
+	}
+	if r.Incomplete {
+		p.effects = append(p.effects, "A failure interrupted the removal, so the bin has only some of its messages.")
+	}
+	if r.Messages > 0 {
+		p.losses = append(p.losses, "Consumers will get these messages, even those that an application has sent again since.")
+	}
+	if r.VhostReplaced {
+		p.losses = append(p.losses, fmt.Sprintf("The virtual host %q was deleted since, and its name now belongs to a new one, which may have other users.", r.Vhost))
+	}
+	switch {
+	case u.to != "":
+	case r.Reason == api.DeadLetters:
+		p.losses = append(p.losses, "Fix the queue's dead-letter exchange or its binding first. Otherwise these messages end in the bin again.")
+	case r.Reason == api.LimitLowered:
+		p.losses = append(p.losses, "Raise the queue's limit first. Only the messages that fit return, and the others stay in the bin.")
+	}
+	return p
+}
+
+// send asks the node for the undo, and waits for any time. The node stops when the request ends.
+func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
+	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	request := object{}
+	if u.to != "" {
+		request["to"] = u.to
+	}
+	if c.vhost != "" {
+		request["vhost"] = c.vhost
+	}
+	endProgress := showUndoProgress(ctx, c, r)
+	done := new(api.Undone)
+	err := c.node.Do(ctx, http.MethodPost, path("bin", r.ID, "undo"), request, done)
+	endProgress()
+	var refusal *nodeclient.Error
+	switch {
+	case err == nil:
+		return done, nil
+	case ctx.Err() != nil:
+		return nil, errors.New("the undo was interrupted; what has not returned is still in the bin, so repeat the command")
+	case !errors.As(err, &refusal):
+		return nil, fmt.Errorf("the node did not answer (%w); what has not returned is still in the bin, so repeat the command", nodeclient.WithoutURL(err))
+	case refusal.Status == http.StatusConflict:
+		return done, json.Unmarshal(refusal.Body, done)
+	}
+	return nil, err
+}
+
+// showUndoProgress follows how a removal shrinks, until end is called.
+func showUndoProgress(ctx context.Context, c *call, r *api.Removal) (end func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	bar, ended := terminal.NewSteps(c.errOut, "Undoing", "message"), make(chan struct{})
+	look := func(ctx context.Context) {
+		l, err := binnotes.List(ctx, c.node, binnotes.Scope{Vhost: r.Vhost, Queue: r.Queue})
+		if err != nil || l.Missing != "" {
+			return
+		}
+		left := int64(0)
+		if i := slices.IndexFunc(l.Removals, func(now api.Removal) bool { return now.ID == r.ID }); i >= 0 {
+			left = l.Removals[i].Messages
+		}
+		bar.Set(max(r.Messages-left, 0), r.Messages)
+	}
+	go func() {
+		defer close(ended)
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(undoPause):
+				look(ctx)
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-ended
+		if bar.Done() > 0 {
+			look(c.ctx)
+		}
+		bar.End()
+	}
+}
+
+// noteUndone says what the person still has to know or do after an undo.
+func noteUndone(c *call, r *api.Removal, done *api.Undone) {
+	if done.Expired > 0 {
+		c.say("The TTL of %s had run out, so the queue has expired or dead-lettered them at once.", terminal.Counted(done.Expired, "message"))
+	}
+	for _, binding := range done.Skipped {
+		c.say("Skipped: %s", binding)
+	}
+	if len(done.Permissions) > 0 {
+		c.say("The permissions are not back, because a name may be another user's by now. To grant them as they were, run:")
+	}
+	for _, p := range done.Permissions {
+		words := []string{"amqpd ctl set_permissions", "--vhost=" + terminal.ShellWord(r.Vhost), "--"}
+		for _, word := range []string{p.User, p.Configure, p.Write, p.Read} {
+			words = append(words, terminal.ShellWord(word))
+		}
+		c.say("  %s", strings.Join(words, " "))
+	}
+}

@@ -1,0 +1,124 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var undoCommand = regexp.MustCompile(`To undo: amqpd undo (\w+) `)
+
+// removes runs a command that removes something, and returns the ID that it prints.
+func (n *testNode) removes(contents string, args ...string) (id string) {
+	n.t.Helper()
+	r := n.ok(args...)
+	match := undoCommand.FindStringSubmatch(r.errOut)
+	if match == nil || !strings.Contains(r.errOut, "The bin keeps "+contents+" until ") || strings.Contains(r.out, "bin") {
+		n.t.Fatalf("%q has printed %+v", args, r)
+	}
+	return match[1]
+}
+
+func TestUndo_OfAPurge(t *testing.T) {
+	n := startNode(t)
+	contains(t, n.ok("undo").errOut, "The bin has nothing")
+	n.ok("queue", "declare", "orders")
+	n.fill("orders", "one", "two")
+	contains(t, n.ok("queue", "purge", "orders", "--dry-run").out, "keeps what this removes at once for 24h,")
+	id := n.removes(`2 messages purged from "orders"`, "queue", "purge", "orders", "--yes")
+	contains(t, n.ok("undo").out, id, "purged", "orders")
+	contains(t, n.ok("undo", "--vhost", "other").errOut, "no such removals")
+	var list []struct{ ID, Queue string }
+	if err := json.Unmarshal([]byte(n.ok("undo", "--json", "--queue", "orders").out), &list); err != nil || len(list) != 1 || list[0].ID != id {
+		t.Errorf("the list is %v: %v", list, err)
+	}
+
+	n.fill("orders", "three")
+	n.fails("add --yes", "undo", id)
+	contains(t, n.ok("undo", id, "--dry-run").out, "This brings back 2 messages")
+	n.fails("is not from the virtual host", "undo", id, "--vhost", "other", "--yes")
+	n.holds("orders", "three")
+	contains(t, n.ok("undo", id, "--yes").out, "Brought back 2 messages.", "virtual host /")
+	n.fails("may have been undone", "undo", id, "--yes")
+	n.holds("orders", "three", "one", "two")
+	contains(t, n.ok("events").out, "brought back 2 messages of queue “orders” from the bin.")
+}
+
+func TestUndo_ToAnotherQueueOrNever(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "orders")
+	n.fill("orders", "one", "two")
+	discarded := n.removes(`1 message discarded from "orders"`, "queue", "discard", "orders", "--contains", "one", "--yes")
+	deleted := n.removes(`the deleted queue "orders" with 1 message`, "queue", "delete", "orders", "--yes")
+	n.ok("undo", discarded, "--to", "check", "--yes")
+	n.holds("check", "one")
+	n.fails("add --yes", "undo", deleted, "--forget")
+	contains(t, n.ok("undo", deleted, "--forget", "--yes").out, "Erased the deleted queue")
+	contains(t, n.ok("undo", "--json").out, "[]")
+	contains(t, n.ok("events").out, "from the bin, into queue “check”.", "erased 1 message of queue “orders” from the bin.")
+
+	n.fails("ID is missing", "undo", "--forget")
+	n.fails("ID cannot be empty", "undo", "")
+	n.fails("--to cannot be empty", "undo", "1", "--to", "")
+	n.fails("cannot obey --to", "undo", "1", "--to", "q", "--forget")
+	n.fails("only filters the list", "undo", "1", "--queue", "q")
+}
+
+func TestUndo_OfALoweredLimitFailsUntilItIsRaised(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "orders")
+	n.fill("orders", "one", "two", "three")
+	id := n.removes(`2 messages that a lowered limit dropped from "orders"`, "policy", "set", "cap", "^orders$", "max-length=1", "--yes")
+	r := n.fails("the bin still has 2 of the messages", "undo", id, "--yes", "--json")
+	contains(t, r.errOut, "Raise the queue's limit first")
+	contains(t, r.out, `"left": 2`, `"skipped": []`)
+	n.ok("policy", "delete", "cap")
+	n.ok("undo", id, "--yes")
+	n.holds("orders", "three", "one", "two")
+}
+
+func TestUndo_OfAVirtualHostPrintsItsPermissions(t *testing.T) {
+	n := startNode(t)
+	n.api(http.MethodPut, "/api/vhosts/my%20shop", object{}, nil)
+	n.api(http.MethodPut, "/api/users/o'neil", object{"password": "secret", "tags": ""}, nil)
+	n.api(http.MethodPut, "/api/permissions/my%20shop/o'neil", object{"configure": "", "write": "^a$", "read": ".*"}, nil)
+	n.api(http.MethodDelete, "/api/vhosts/my%20shop", nil, nil)
+	n.api(http.MethodPut, "/api/vhosts/my%20shop", object{}, nil)
+	var list []struct{ ID string }
+	n.api(http.MethodGet, "/api/bin", nil, &list)
+	contains(t, n.ok("undo").out, "deleted vhost", "my shop (former)")
+	n.fails("cannot obey --to", "undo", list[0].ID, "--to", "q")
+	contains(t, n.ok("undo", list[0].ID, "--yes").errOut, "its name now belongs to a new one",
+		`amqpd ctl set_permissions --vhost='my shop' -- 'o'\''neil' '' '^a$' '.*'`)
+}
+
+func TestUndo_IsOfferedByApplyAndRestore(t *testing.T) {
+	n := startNode(t)
+	file, archive := filepath.Join(t.TempDir(), "topology.yaml"), filepath.Join(t.TempDir(), "backup")
+	write := func(text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("queues: [{name: orders}]\n")
+	n.ok("apply", file, "--name", "shop")
+	n.fill("orders", "one")
+	n.ok("backup", archive)
+	n.fill("orders", "two")
+	n.removes(`2 messages purged from "orders"`, "restore", archive, "--replace", "--yes")
+	write("queues: [{name: other}]\n")
+	n.removes(`the deleted queue "orders" with 1 message`, "apply", file, "--name", "shop", "--prune", "--discard", "--yes")
+}
+
+func TestUndo_CommandsSayThatTheBinIsOff(t *testing.T) {
+	n := startNode(t, "bin-time", "0")
+	n.ok("queue", "declare", "orders")
+	n.fill("orders", "one")
+	contains(t, n.ok("queue", "purge", "orders", "--dry-run").out, "The bin is off, so this cannot be undone.")
+	contains(t, n.ok("queue", "purge", "orders", "--yes").errOut, "Nothing was kept for an undo, because the bin is off.")
+	contains(t, n.ok("undo").errOut, "is off")
+}

@@ -1,0 +1,180 @@
+package mgmt
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/api"
+	"amqpd/internal/broker"
+	"amqpd/mgmt/jsonshape"
+)
+
+var binInputs = []input{
+	{name: "vhost", kind: "string", doc: "Only the removals of this virtual host, which need not exist any more"},
+	{name: "queue", kind: "string", doc: "Only the removals of the queues and delayed exchanges with this name"},
+}
+
+var undoInputs = []input{
+	{name: "to", kind: "string", doc: "A queue for the messages, which is declared if it is missing; default: where they came from"},
+	{name: "vhost", kind: "string", doc: "The virtual host of that queue; default: the removal's own"},
+}
+
+var removalSchema = resourceSchema{
+	name: "Removal",
+	shown: []input{
+		{name: "id", kind: "string", doc: "Names the removal on every node", required: true},
+		{name: "reason", kind: "string", doc: "purged, discarded, deleted, limit-lowered, dead-letters or undefined", required: true},
+		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, exchange or vhost", required: true},
+		{name: "vhost", kind: "string", doc: "The virtual host, or empty if it is not known", required: true},
+		{name: "queue", kind: "string", doc: "The name of the queue or delayed exchange, or empty", required: true},
+		{name: "messages", kind: "integer", doc: "The messages that an undo would return", required: true},
+		{name: "bytes", kind: "integer", doc: "The size of their bodies"},
+		{name: "user", kind: "string", doc: "Who asked for the removal, or empty if that is not known"},
+		{name: "at", kind: "string", doc: "When its newest messages were removed, in RFC 3339"},
+		{name: "until", kind: "string", doc: "When it leaves the bin at the latest, in RFC 3339"},
+		{name: "nodes", kind: "array", doc: "The nodes that keep it"},
+		{name: "incomplete", kind: "boolean", doc: "Whether a failure has kept some of its messages from reaching the bin"},
+		{name: "vhost_replaced", kind: "boolean", doc: "Whether the name of its virtual host now belongs to a new one"},
+	},
+	list: []string{"GET /api/bin"},
+}
+
+var undoneSchema = resourceSchema{
+	name: "UndoResult",
+	shown: []input{
+		{name: "returned", kind: "integer", doc: "The messages that are back in a queue", required: true},
+		{name: "expired", kind: "integer", doc: "Those of them whose TTL had run out, so that their queue expires them at once"},
+		{name: "damaged", kind: "integer", doc: "The messages that could not be read"},
+		{name: "declared", kind: "integer", doc: "The queues, bindings and other definitions that were missing"},
+		{name: "left", kind: "integer", doc: "The messages that found no room, and are still in the bin"},
+		{name: "problems", kind: "array", doc: "Why the undo has to be repeated"},
+		{name: "skipped", kind: "array", doc: "The bindings that could not be brought back"},
+		{name: "permissions", kind: "array", doc: "What users were allowed in a deleted virtual host. The undo does not grant them", members: []input{
+			{name: "user", kind: "string", doc: "The user"},
+			{name: "configure", kind: "string", doc: "The pattern of the configure permission"},
+			{name: "write", kind: "string", doc: "The pattern of the write permission"},
+			{name: "read", kind: "string", doc: "The pattern of the read permission"},
+		}},
+	},
+	get: []string{"POST /api/bin/{id}/undo"},
+}
+
+// binUser describes the caller to the broker, which checks all rights in the bin itself.
+func (c *call) binUser() broker.BinUser {
+	return broker.BinUser{
+		Who:           c.requester(),
+		Administrator: c.isAdministrator(),
+		Agent: func(vhost string) (*broker.Agent, error) {
+			return c.s.broker.AsUser(c.requester(), c.user, c.peer(), vhost)
+		},
+	}
+}
+
+// getBin handles GET /api/bin. The response is a plain list, so headers carry what concerns the list as a whole.
+func getBin(c *call) error {
+	vhost, queue := cmp.Or(c.query("vhost"), c.r.Header.Get("X-Vhost")), c.query("queue")
+	removals, missing := c.s.broker.Removals(c.binUser())
+	removals = slices.DeleteFunc(removals, func(r api.Removal) bool {
+		return (vhost != "" && r.Vhost != vhost) || (queue != "" && r.Queue != queue)
+	})
+	c.w.Header().Set(api.BinTimeHeader, strconv.FormatFloat(c.s.broker.BinTime().Seconds(), 'f', -1, 64))
+	if len(missing) > 0 {
+		c.w.Header().Set(api.MissingNodesHeader, strings.Join(missing, ", "))
+	}
+	return c.marshalled(removals)
+}
+
+// undoRemoval handles POST /api/bin/{id}/undo. The undo takes as long as it needs, and stops if the client leaves.
+func undoRemoval(c *call) error {
+	to, err := c.undoRequest()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := c.withoutTimeouts()
+	defer cancel()
+	done, err := c.s.broker.Undo(ctx, c.binUser(), c.path("id"), to)
+	if err != nil {
+		return binError(err)
+	}
+	done.Problems = append([]string{}, done.Problems...)
+	done.Skipped = append([]string{}, done.Skipped...)
+	done.Permissions = append([]api.FormerPermission{}, done.Permissions...)
+	shortfall := done.Shortfall()
+	if shortfall == "" {
+		return c.marshalled(done)
+	}
+	text, err := json.Marshal(struct {
+		Error  string `json:"error"`
+		Reason string `json:"reason"`
+		api.Undone
+	}{"incomplete", shortfall, done})
+	if err != nil {
+		return err
+	}
+	return c.respond(http.StatusConflict, func(e *encoder) { jsonshape.JSONText(text).Write(e, nil) })
+}
+
+// undoRequest reads the body of an undo. An empty name is refused, because it usually comes from an unset variable, and the
+// messages would go back to consumers that were not meant to get them.
+func (c *call) undoRequest() (to broker.UndoRequest, err error) {
+	b, err := c.body()
+	if err != nil {
+		return to, err
+	}
+	if err := b.onlyKnows(undoInputs); err != nil {
+		return to, err
+	}
+	for key, field := range map[string]*string{"to": &to.To, "vhost": &to.Vhost} {
+		*field, err = b.text(key, "")
+		if err != nil {
+			return to, err
+		}
+		if _, isGiven := b[key]; isGiven && *field == "" {
+			return to, badRequest("%s cannot be empty; leave it out for the default", key)
+		}
+	}
+	return to, nil
+}
+
+// withoutTimeouts lets a request work for any time. The context ends when the client leaves or the server stops.
+func (c *call) withoutTimeouts() (context.Context, context.CancelFunc) {
+	_ = c.control.SetReadDeadline(time.Time{})  // its expiry would cancel the request
+	_ = c.control.SetWriteDeadline(time.Time{}) // and so would this one over HTTP/2
+	ctx, cancel := context.WithCancel(c.r.Context())
+	go func() {
+		select {
+		case <-c.s.stopping:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
+}
+
+// forgetRemoval handles DELETE /api/bin/{id}.
+func forgetRemoval(c *call) error {
+	if _, err := c.s.broker.ForgetRemoval(c.binUser(), c.path("id")); err != nil {
+		return binError(err)
+	}
+	return c.noContent()
+}
+
+// binError converts an error of an undo or of forgetting. Unlike RabbitMQ's routes, it says which permission is missing.
+func binError(err error) error {
+	var refusal *amqp.Error
+	switch {
+	case errors.As(err, &refusal) && refusal.Code == amqp.CodeAccessRefused:
+		return unauthorised(refusal.Text)
+	case errors.Is(err, broker.ErrUnavailable), errors.Is(err, broker.ErrPaused):
+		return &apiError{http.StatusServiceUnavailable, "service_unavailable", str(err.Error())}
+	}
+	return importError(err)
+}

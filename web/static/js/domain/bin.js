@@ -1,0 +1,56 @@
+/** Puts the removals of GET /api/bin into words. */
+import { plural } from '../core/format.js';
+
+/**
+ * @typedef {object} Removal
+ * @property {string} id
+ * @property {string} reason purged, discarded, deleted, limit-lowered, dead-letters or undefined
+ * @property {string} kind queue, exchange or vhost
+ * @property {string} vhost
+ * @property {string} queue the name of the queue or exchange, or ''
+ * @property {number} messages
+ * @property {number} bytes
+ * @property {string} user
+ * @property {string} at
+ * @property {string} until
+ * @property {boolean} incomplete
+ * @property {boolean} vhost_replaced
+ */
+
+/**
+ * Says what a removal has, as in: the deleted queue “orders” with 5 messages.
+ * @param {Removal} r
+ */
+export function contentsOf(r) {
+  const messages = plural(r.messages, 'message');
+  if (r.kind === 'vhost') return `the deleted virtual host “${r.vhost}” with ${messages}`;
+  if (r.reason === 'deleted') return `the deleted ${r.kind} “${r.queue}” with ${messages}`;
+  if (r.reason === 'limit-lowered') return `${messages} that a lowered limit dropped from “${r.queue}”`;
+  if (r.reason === 'dead-letters') return `${plural(r.messages, 'dead letter')} of “${r.queue}” that no queue took`;
+  return r.queue ? `${messages} ${r.reason} from “${r.queue}”` : `${messages} whose queue is not known`;
+}
+
+/**
+ * Says in two words what has happened.
+ * @param {Removal} r
+ */
+export function reasonOf(r) {
+  if (r.reason === 'deleted') return `deleted ${r.kind === 'vhost' ? 'virtual host' : r.kind}`;
+  return r.reason === 'undefined' ? 'queue unknown' : r.reason.replace('-', ' ');
+}
+
+/**
+ * Returns what a person must know before an undo.
+ * @param {Removal} r
+ * @param {boolean} elsewhere the messages go to another queue
+ */
+export function warningsOf(r, elsewhere) {
+  return [
+    r.vhost_replaced && `The virtual host “${r.vhost}” was deleted since. Its name now belongs to a new one, which may have other users.`,
+    !elsewhere && r.reason === 'dead-letters'
+      && 'Fix the queue’s dead-letter exchange or its binding first. Otherwise these messages end in the bin again.',
+    !elsewhere && r.reason === 'limit-lowered'
+      && 'Raise the queue’s limit first. Only the messages that fit return, and the others stay in the bin.',
+    r.incomplete && 'A failure interrupted the removal, so the bin has only some of its messages.',
+  ].filter(Boolean);
+}

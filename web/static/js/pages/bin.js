@@ -1,0 +1,57 @@
+/** The removals that can be undone. */
+import { html } from '../core/dom.js';
+import { bytes, count, span, time } from '../core/format.js';
+import { contentsOf, reasonOf } from '../domain/bin.js';
+import { Page, Badge, Card, Empty, Loaded, Note } from '../ui/parts.js';
+import { SmallTable } from '../ui/table.js';
+import { useScope } from '../ui/shell.js';
+import { useBin } from '../ui/bin.js';
+import { forgetRemoval, undoRemoval } from '../ui/bin-actions.js';
+
+/** @typedef {import('../domain/bin.js').Removal} Removal */
+
+/** @param {{removal: Removal}} props */
+function Actions({ removal: r }) {
+  /** @param {string} label @param {() => void} run */
+  const button = (label, run) => html`
+    <button type="button" class="btn small" aria-label=${`${label}: ${contentsOf(r)}`} onClick=${run}>${label}</button>`;
+  return html`
+    <div class="row">
+      ${r.reason !== 'undefined' && button('Undo', () => undoRemoval(r))}
+      ${r.kind !== 'vhost' && r.messages > 0 && button('Undo to another queue', () => undoRemoval(r, true))}
+      ${button('Forget', () => forgetRemoval(r))}
+    </div>`;
+}
+
+const columns = [
+  {
+    id: 'name', label: 'Name', by: (r) => r.queue || r.vhost,
+    cell: (r) => html`<span class="strong break">${r.queue || r.vhost || 'Unknown'}</span><span class="sub">${r.id}</span>`,
+  },
+  {
+    id: 'vhost', label: 'Virtual host', by: (r) => r.vhost,
+    cell: (r) => html`<span class="clip">${r.vhost}</span> ${r.vhost_replaced && html`<${Badge} tone="warn">former<//>`}`,
+  },
+  {
+    id: 'what', label: 'What', by: reasonOf,
+    cell: (r) => html`${reasonOf(r)} ${r.incomplete && html`<${Badge} tone="warn">partly kept<//>`}${r.user && html`<span class="sub break">by ${r.user}</span>`}`,
+  },
+  { id: 'messages', label: 'Messages', num: true, by: (r) => r.messages, cell: (r) => html`${count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>` },
+  { id: 'at', label: 'Removed', by: (r) => Date.parse(r.at), cell: (r) => html`${time(r.at)}<span class="sub">kept until ${time(r.until)}</span>` },
+  { id: 'act', label: '', act: true, cell: (r) => html`<${Actions} removal=${r} />` },
+];
+
+/** The page. */
+export function BinPage() {
+  const poll = useBin({ vhost: useScope().vhost });
+  return html`
+    <${Page} title="Bin" lead="What purges, deletions and lowered limits have removed, and dead letters that no queue took.">
+      <${Loaded} poll=${poll}>${(bin) => html`
+        ${bin.missing && html`<${Note} tone="warn" title="Removals may be missing">${`There was no answer from ${bin.missing}. Each node keeps its own removals.`}<//>`}
+        ${bin.keptFor === 0 && html`<${Note} tone="warn" title="The bin is off">The setting bin-time is 0, or an upgrade is not final yet.<//>`}
+        <${Card} title="Removals" lead=${bin.keptFor > 0 && `Newest first. Each stays for ${span(bin.keptFor)}, unless the node needs the room.`} flush>
+          <${SmallTable} label="removals" columns=${columns} rows=${bin.removals} keyOf=${(r) => r.id} stacks
+            empty=${html`<${Empty} icon="trash" title="The bin is empty">You see only the removals of queues that you may read.<//>`} />
+        <//>`}<//>
+    <//>`;
+}

@@ -1,0 +1,118 @@
+/**
+ * Reads the bin, and tells what it keeps of an action. The response to a purge or deletion is RabbitMQ's, which has no
+ * place for the ID of a removal. So the console lists the bin before and after the action, and reports what is new.
+ */
+import { html } from '../core/dom.js';
+import { get, query } from '../core/api.js';
+import { usePoll } from '../core/poll.js';
+import { href } from '../core/router.js';
+import { plural, span, time } from '../core/format.js';
+import { Note } from './parts.js';
+import { offer, say } from './dialog.js';
+import { undoRemoval } from './bin-actions.js';
+
+/**
+ * @typedef {import('../domain/bin.js').Removal} Removal
+ * @typedef {{vhost?: string, queue?: string}} Scope a part of the bin; an absent field means all
+ * @typedef {{removals: Removal[], keptFor: number, missing: string}} Listing
+ * keptFor is in ms, and 0 if the bin is off; missing names the nodes that did not answer
+ */
+
+// Another node applies a change a moment after the answer, so a removal that is expected is looked for again.
+const lookPause = 250; // ms
+const lookTime = 1500; // ms
+
+/** @param {Scope} scope @param {AbortSignal} [signal] @returns {Promise<Listing>} */
+export async function readBin(scope, signal) {
+  let headers = new Headers();
+  const removals = await get(`/bin${query(scope)}`, { signal, onResponse: (response) => { headers = response.headers; } });
+  return { removals, keptFor: Number(headers.get('Amqpd-Bin-Time')) * 1000, missing: headers.get('Amqpd-Missing-Nodes') ?? '' };
+}
+
+/** Like usePoll, for a Listing. @param {Scope} scope @param {boolean} [once] */
+export const useBin = (scope, once) => usePoll(`/bin${query(scope)}`, { once, load: (signal) => readBin(scope, signal) });
+
+/**
+ * Says in a question whether the bin is likely to keep what the action removes. It shows nothing if the node has no bin.
+ * @param {{scope: Scope}} props
+ */
+export function BinOutlook({ scope }) {
+  const bin = useBin(scope, true).data;
+  if (!bin) return null;
+  return bin.keptFor === 0
+    ? html`<${Note} tone="warn" title="This cannot be undone">The bin is off.<//>`
+    : html`<${Note} title=${`This can be undone for ${span(bin.keptFor)}`}>The bin keeps what is removed at once, if it has room.<//>`;
+}
+
+/**
+ * Lists the bin before an action, and returns the function that reports what the bin has kept since. The action must work
+ * without the bin, so this never fails.
+ * @param {Scope} scope
+ * @returns {Promise<(patience: number) => Promise<void>>} patience is the ms for which to wait for a removal, after which
+ * the report says that nothing was kept; it is 0 if the action may have removed nothing
+ */
+export async function watchBin(scope) {
+  const before = await readBin(scope).catch(() => null);
+  if (!before) return async () => {};
+  const known = new Set(before.removals.map((r) => r.id));
+  /** @returns {Promise<Listing>} */
+  const added = async () => {
+    const now = await readBin(scope);
+    // Dead letters arrive without any action.
+    return { ...now, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'dead-letters') };
+  };
+  return async (patience) => {
+    const deadline = Date.now() + (before.keptFor > 0 ? patience : 0);
+    try {
+      let bin = await added();
+      while (bin.removals.length === 0 && Date.now() < deadline) {
+        await new Promise((resolve) => { setTimeout(resolve, lookPause); });
+        bin = await added();
+      }
+      if (bin.removals.length > 0) sayKept(bin.removals, scope);
+      else if (patience > 0) sayNotKept(bin);
+    } catch {
+      say('The bin could not be read', 'The Bin page shows what it has kept.');
+    }
+  };
+}
+
+/** @param {Removal[]} removals @param {Scope} scope */
+function sayKept(removals, scope) {
+  const [first] = removals;
+  const isOne = removals.length === 1;
+  const undo = async () => { // the removal may have grown since
+    const now = await readBin(scope).catch(() => null);
+    undoRemoval(now?.removals.find((r) => r.id === first.id) ?? first);
+  };
+  offer(`The bin keeps ${isOne ? 'this' : plural(removals.length, 'removal')} until ${time(first.until)}`, html`
+    ${isOne && html`<button type="button" class="btn small" onClick=${undo}>Undo</button>`}
+    <a class="btn small" href=${href(['bin'])}>${isOne ? 'Forget it in the bin' : 'Undo or forget them in the bin'}</a>`);
+}
+
+/** @param {Listing} bin */
+function sayNotKept(bin) {
+  if (bin.missing) say(`The bin of ${bin.missing} could not be read`, 'The Bin page will show what it has kept.');
+  else if (bin.keptFor === 0) say('Nothing was kept for an undo', 'The bin is off.');
+  else say('The bin has kept nothing of this that you may read', '“amqpd help run/undo” says what it keeps.');
+}
+
+/** The patience for an action that is known to remove messages before it is answered. */
+export const expected = lookTime;
+
+/**
+ * Returns a question that also says beforehand whether its action can be undone, and afterwards how.
+ * @template {{run: (...args: *[]) => Promise<*>, more?: (close: Function) => *}} Q
+ * @param {Scope} scope @param {number} patience as for watchBin @param {Q} question
+ * @returns {Q}
+ */
+export const withBin = (scope, patience, question) => ({
+  ...question,
+  lostTitle: 'What will be removed',
+  more: (close) => html`<${BinOutlook} scope=${scope} />${question.more?.(close)}`,
+  run: async (...args) => {
+    const report = await watchBin(scope);
+    await question.run(...args);
+    report(patience);
+  },
+});
