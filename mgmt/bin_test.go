@@ -2,12 +2,16 @@ package mgmt
 
 import (
 	"encoding/json"
+	"strings"
 	"testing"
 	"time"
+
+	wire "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/internal/api"
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/test/node/memcluster"
 )
 
 func withBin(o *broker.Options) { o.BinTime = time.Hour }
@@ -34,7 +38,6 @@ func TestBin_ListsUndoesAndForgets(t *testing.T) {
 	}
 	first, second := n.purged("a"), n.purged("b")
 	n.want(200, "[]", "GET", "/api/bin?vhost=other", "")
-	n.wantPart(200, `"removal":"`+first[len("/api/bin/"):]+`"`, "GET", "/api/timeline?queue=a", "")
 	for _, body := range []string{`{"to":""}`, `{"to":null}`, `{"queue":"c"}`, `[1]`} {
 		n.wantPart(400, "bad_request", "POST", first+"/undo", body)
 	}
@@ -47,7 +50,6 @@ func TestBin_ListsUndoesAndForgets(t *testing.T) {
 	n.want(204, "", "DELETE", second, "")
 	n.wantPart(404, "no removal", "DELETE", second, "")
 	n.want(200, "[]", "GET", "/api/bin", "")
-	n.wantPart(200, "erased 1 message of queue “b” from the bin", "GET", "/api/timeline?queue=b", "")
 }
 
 func TestBin_Rights(t *testing.T) {
@@ -65,5 +67,35 @@ func TestBin_Rights(t *testing.T) {
 	n.apply(meta.PutVhost{Vhost: meta.Vhost{Name: "other"}})
 	n.wantPart(401, "vhost 'other'", "POST", removal+"/undo", `{"to":"q","vhost":"other"}`, as("management"))
 	n.wantPart(200, `"returned":1`, "POST", removal+"/undo", "", as("management"))
-	n.wantPart(200, "brought back 1 message", "GET", "/api/timeline", "", as("management"))
+}
+
+func TestBin_IsInTheDiskUse(t *testing.T) {
+	n := newNodeWith(t, withBin)
+	n.wantPart(200, `"bin_bytes":0,`, "GET", "/api/disk-use", "")
+	n.purged("q")
+	if text := n.wantPart(200, `"bin_bytes":`, "GET", "/api/disk-use", ""); strings.Contains(text, `"bin_bytes":0,`) {
+		t.Errorf("the bin takes no space: %s", text)
+	}
+}
+
+func TestBin_HealthSaysThatDeadLettersGoThere(t *testing.T) {
+	memcluster.RunWith(t, 2, func(_ int, o *broker.Options) { withBin(o) }, func(w *memcluster.Cluster) {
+		s := &scene{Cluster: w, api: apiOf(w, 1), declarer: w.Dial(0)}
+		s.api.startSampling()
+		apiOf(w, 0).startSampling()
+		s.queue("q", wire.Table{"x-dead-letter-exchange": "amq.direct"})
+		s.api.wantPart(200, `"routed":true`, "POST", "/api/exchanges/%2F/amq.default/publish", publishToQ)
+		s.api.wantPart(200, "payload", "POST", "/api/queues/%2F/q/get", `{"count":1,"ackmode":"reject_requeue_false","encoding":"auto"}`)
+		s.Pass(30 * time.Second)
+		s.finds("warning letters_in_bin q: Dead letters go to the bin.*“amq.direct”.*amqpd undo")
+		s.api.wantPart(200, `"reason":"dead-letters"`, "GET", "/api/bin", "")
+		s.Pass(10 * time.Minute)
+		s.isHealthy()
+
+		w.Stop(0)
+		s.Pass(time.Minute)
+		if got := s.api.want(200, "[]", "GET", "/api/bin", "").Header().Get(api.MissingNodesHeader); got != "amqpd@1" {
+			t.Errorf("the missing nodes are %q", got)
+		}
+	})
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"amqpd/internal/broker"
 )
@@ -69,7 +70,7 @@ func (anySetting) Set(string, string) error { return nil }
 
 // nodeForExamples returns a node with the objects that the examples name, and a route's path on that node.
 func nodeForExamples(t *testing.T, r route) (n *fixture, path string) {
-	n = newNodeWith(t, func(o *broker.Options) { o.NodeName = "amqpd@n1" })
+	n = newNodeWith(t, func(o *broker.Options) { o.NodeName, o.BinTime = "amqpd@n1", time.Hour })
 	n.settings = anySetting{}
 	n.want(204, "", "POST", "/api/definitions", `{
 		"users":[{"name":"ann"}],
@@ -86,6 +87,8 @@ func nodeForExamples(t *testing.T, r route) (n *fixture, path string) {
 		"bindings":[{"vhost":"/","source":"events","destination":"orders","routing_key":"k"}]}`)
 	queue, exchange, name := "orders", "events", "n"
 	switch {
+	case strings.HasPrefix(r.path, "/api/bin/"):
+		return n, strings.Replace(r.path, "/api/bin/{id}", n.purged("mistake"), 1)
 	case strings.HasPrefix(r.path, "/api/stream/"):
 		queue = "log"
 	case strings.HasPrefix(r.path, "/api/restore/"):
@@ -111,7 +114,7 @@ func (b *watchedBody) Read(p []byte) (int, error) {
 // withoutObject lists the routes without a body whose object nodeForExamples lacks. A handler may answer 404 before it
 // would read a body, so TestOpenAPI_DescribesEveryBody cannot check these routes.
 var withoutObject = []string{
-	"DELETE /api/bin/{id}", "DELETE /api/health/mutes/{id}", "DELETE /api/nodes/{node}", "DELETE /api/stream/super-streams/{vhost}/{name}",
+	"DELETE /api/health/mutes/{id}", "DELETE /api/nodes/{node}", "DELETE /api/stream/super-streams/{vhost}/{name}",
 	"DELETE /api/connections/{connection}", "DELETE /api/federation-links/vhost/{vhost}/{id}/{node}/restart",
 	"DELETE /api/shovels/vhost/{vhost}/{name}", "DELETE /api/shovels/vhost/{vhost}/{name}/restart", // the shovel may not have started yet
 	"DELETE /api/transfers/{id}", "POST /api/transfers/{id}/pause", "POST /api/transfers/{id}/resume", "POST /api/transfers/{id}/stop",

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"bytes"
 	"encoding/json"
 	"net/http"
 	"reflect"
@@ -108,8 +109,8 @@ func TestOpenAPI_Schemas(t *testing.T) {
 
 // Each field of a request takes effect, and each field of a response is there with its type.
 func TestOpenAPI_ResourcesAreAsDescribed(t *testing.T) {
-	n := newNode(t)
-	names := strings.NewReplacer("{vhost}", "%2F", "{user}", "ann", "{queue}", "q", "{exchange}", "x", "{name}", "p",
+	n := newNodeWith(t, withBin)
+	names := strings.NewReplacer("/api/bin/{id}", n.purged("mistake"), "{vhost}", "%2F", "{user}", "ann", "{queue}", "q", "{exchange}", "x", "{name}", "p",
 		"{source}", "x", "{type}", "q", "{destination}", "q", "{properties}", "k")
 	examples := map[string]any{
 		"durable": true, "auto_delete": true, "internal": true, "tracing": true, "arguments": map[string]any{}, "node": "amqpd@test", "type": "topic",
@@ -123,12 +124,21 @@ func TestOpenAPI_ResourcesAreAsDescribed(t *testing.T) {
 		for _, in := range r.settable {
 			sent[in.name] = examples[in.name]
 		}
-		method, path, _ := strings.Cut(names.Replace(slices.Concat(r.set, r.get)[0]), " ") // a report cannot be set
-		answer := n.ask(method, path, jsonOf(sent).JSON())
+		ask := func(route, body string) []byte {
+			method, path, _ := strings.Cut(names.Replace(route), " ")
+			answer := n.ask(method, path, body)
+			if answer.Code >= 300 {
+				t.Fatalf("%s: %s", route, answer.Body)
+			}
+			return answer.Body.Bytes()
+		}
+		if r.set != nil { // a report cannot be set
+			ask(r.set[0], jsonOf(sent).JSON())
+		}
+		text := bytes.Trim(ask(slices.Concat(r.get, r.list)[0], ""), "[]") // a list has one item
 		var got map[string]any
-		err := json.Unmarshal(n.ask("GET", strings.TrimPrefix(names.Replace(r.get[0]), "GET "), "").Body.Bytes(), &got)
-		if err != nil || answer.Code >= 300 {
-			t.Fatalf("%s: %v, %s", r.name, err, answer.Body)
+		if err := json.Unmarshal(text, &got); err != nil {
+			t.Fatalf("%s: %v", r.name, err)
 		}
 		for _, in := range slices.Concat(r.settable, r.shown) {
 			want, wasSent := sent[in.name]

@@ -114,6 +114,11 @@ func (u *undoer) list(c *call) error {
 	if err != nil {
 		return err
 	}
+	if len(l.Removals) == 0 && c.vhost != "" && l.Missing == "" { // a deleted virtual host has a removal
+		if err := c.checkVhost(); err != nil {
+			return err
+		}
+	}
 	if l.Missing != "" {
 		c.say("The list lacks what %s may keep, because there was no answer from there.", l.Missing)
 	}

@@ -31,7 +31,7 @@ func TestUndo_OfAPurge(t *testing.T) {
 	contains(t, n.ok("queue", "purge", "orders", "--dry-run").out, "keeps what this removes at once for 24h,")
 	id := n.removes(`2 messages purged from "orders"`, "queue", "purge", "orders", "--yes")
 	contains(t, n.ok("undo").out, id, "purged", "orders")
-	contains(t, n.ok("undo", "--vhost", "other").errOut, "no such removals")
+	contains(t, n.ok("undo", "--queue", "other").errOut, "no such removals")
 	var list []struct{ ID, Queue string }
 	if err := json.Unmarshal([]byte(n.ok("undo", "--json", "--queue", "orders").out), &list); err != nil || len(list) != 1 || list[0].ID != id {
 		t.Errorf("the list is %v: %v", list, err)
@@ -45,7 +45,8 @@ func TestUndo_OfAPurge(t *testing.T) {
 	contains(t, n.ok("undo", id, "--yes").out, "Brought back 2 messages.", "virtual host /")
 	n.fails("may have been undone", "undo", id, "--yes")
 	n.holds("orders", "three", "one", "two")
-	contains(t, n.ok("events").out, "brought back 2 messages of queue “orders” from the bin.")
+	contains(t, n.as("management").ok("events", "--queue", "orders", "--json").out,
+		"brought back 2 messages of queue “orders” from the bin.", `"removal":"`+id+`"`)
 }
 
 func TestUndo_ToAnotherQueueOrNever(t *testing.T) {

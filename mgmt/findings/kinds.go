@@ -61,6 +61,7 @@ var (
 	kindMissingDLX     = kind("missing_dlx", "queue", 81, "Missing dead-letter exchanges", "DLX missing")
 	kindLetters        = kind("letters_without_dlx", "queue", 81, "Dead letters without an exchange", "dead letters wait")
 	kindLettersStuck   = kind("letters_stuck", "queue", 81, "Dead letters that cannot leave", "dead letters stuck")
+	kindLettersInBin   = kind("letters_in_bin", "queue", 81, "Dead letters that go to the bin", "dead letters binned")
 	kindFull           = kind("queue_full", "queue", 80, "Full queues", "full")
 	kindLosing         = kind("losing", "queue", 79, "Queues that lose messages", "losing")
 	kindRedelivery     = kind("redelivery", "queue", 78, "Redelivery loops", "looping")

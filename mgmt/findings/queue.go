@@ -17,6 +17,7 @@ type Circumstances struct {
 	Disturbed bool
 	// NoMajority is set if this node has found that the cluster has no leader.
 	NoMajority bool
+	HasBin     bool // the bin is on
 	Refusals   func() []refusal.Row
 	Idle       []broker.IdleConnections
 	// Attended reports whether a queue has had a consumer, also under an earlier leader.
@@ -75,7 +76,7 @@ var (
 	streamRules = []queueRule{queueDown, minority, unreadable, paused, replicasBehind, replicasDown, recovered, streamLag}
 	queueRules  = []queueRule{
 		queueDown, minority, unreadable, paused, replicasBehind, replicasDown, notMirrored,
-		recovered, missingDLX, lettersWithoutDLX, lettersStuck, losing, full, expiring, expiryBlocked,
+		recovered, missingDLX, lettersWithoutDLX, lettersStuck, lettersInBin, losing, full, expiring, expiryBlocked,
 		noConsumers, growing, oldMessages, undecided,
 		redelivery, rejecting, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
 	}

@@ -59,8 +59,34 @@ func missingDLX(q *Queue) *Finding {
 	urgent := q.lacksExchangeFor(reason)
 	return kindMissingDLX.found(either(urgent, Critical, Warning),
 		"The dead-letter exchange "+quoted(q.settings().DeadLetterExchange)+" does not exist",
-		either(urgent, loss+", and", "Messages that expire or are rejected")+either(q.settings().AtLeastOnce(), " cannot leave the queue", " are lost")+
-			". Declare the exchange and bind a queue to it, or correct the name.")
+		either(urgent, loss+", and", "Messages that expire or are rejected")+either(q.settings().AtLeastOnce(), " cannot leave the queue", q.fateOfUntaken())+
+			". Declare the exchange and bind a queue to it, or correct the name."+q.adviceOnBin())
+}
+
+// binsLetters reports whether the bin keeps the dead letters that no queue takes. With at-least-once they stay in their queue.
+func (q *Queue) binsLetters() bool { return q.HasBin && !q.Exclusive && !q.settings().AtLeastOnce() }
+
+// fateOfUntaken ends a sentence about dead letters that no queue takes.
+func (q *Queue) fateOfUntaken() string {
+	return either(q.binsLetters(), " go to the bin, which keeps them only for a while", " are lost")
+}
+
+// adviceOnBin follows the advice on how to give dead letters a route.
+func (q *Queue) adviceOnBin() string {
+	return either(q.binsLetters(), " Then bring them back with “amqpd undo”, or on the console’s Bin page.", "")
+}
+
+// lettersInBin is for dead letters without a route that are too few for the finding losing. Even one is nearly always a mistake.
+func lettersInBin(q *Queue) *Finding {
+	discards := q.Discarded()
+	if q.MissingDLX || !discards.HasUnrouted(q.Now) || !q.binsLetters() {
+		return nil
+	}
+	if _, reason := q.loss(); reason == "unroutable" {
+		return nil
+	}
+	return kindLettersInBin.found(q.unlessRelaxed(Warning), "Dead letters go to the bin, because no queue takes them",
+		"No binding of "+quoted(cmp.Or(q.settings().DeadLetterExchange, "amq.default"))+" has matched them. "+losses["unroutable"].advice+q.adviceOnBin())
 }
 
 func lettersWithoutDLX(q *Queue) *Finding {
@@ -148,7 +174,8 @@ func losing(q *Queue) *Finding {
 	case reason == "refused" && q.adviceOnLetters() != "":
 		f.Advice = q.adviceOnLetters()
 	case reason == "unroutable":
-		f.Advice = "No binding of " + quoted(cmp.Or(q.settings().DeadLetterExchange, "amq.default")) + " matches them, so they are lost. " + f.Advice
+		f.Advice = "No binding of " + quoted(cmp.Or(q.settings().DeadLetterExchange, "amq.default")) + " matches them, so they" + q.fateOfUntaken() + ". " +
+			f.Advice + q.adviceOnBin()
 	case countOf(q.Discarded().DeadLettered, reason) > 0:
 		f.Severity = Warning
 		f.Advice += " They were dead-lettered."

@@ -58,9 +58,9 @@ type Options struct {
 
 // Result says what a restore has done.
 type Result struct {
-	Messages int64 // that it has restored, or that a dry run would restore
-	WasDone  bool  // an earlier run has appended the archive, so nothing was changed
-	HasPurged bool // --replace has met messages
+	Messages  int64 // that it has restored, or that a dry run would restore
+	WasDone   bool  // an earlier run has appended the archive, so nothing was changed
+	HasPurged bool  // --replace has met messages
 }
 
 // callHook calls a function of Options, unless it is nil.

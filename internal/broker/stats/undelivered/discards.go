@@ -99,4 +99,14 @@ func (d *Discards) Loss(now int64) (percent int64, reason string) {
 	return percentOf(c.Lost, c.Consumed), reason
 }
 
+// recentWeight is the weight that a single message has after two half-lives.
+const recentWeight = 0.25
+
+// HasUnrouted reports whether the dead-letter exchange has had no queue for a message in the last few minutes.
+func (d *Discards) HasUnrouted(now int64) bool {
+	c := *d
+	c.age(now)
+	return c.Unrouted >= recentWeight
+}
+
 func percentOf(part, rest float64) int64 { return int64(math.Round(100 * part / (part + rest))) }
