@@ -139,3 +139,19 @@ func TestCharts_KeepTheMarkOfACrashAmongManyPurges(t *testing.T) {
 	p.follow(address() + "?range=10m")
 	p.until("the marks beyond the newest 200", `/20[1-9] events marked, and there may be more/.test(document.querySelector('main').innerText)`)
 }
+
+func TestCharts_ARangeKeepsTheFocusOnANodesPage(t *testing.T) {
+	n := start(t)
+	p := n.asGuest()
+	p.visit("nodes", n.name())
+	p.says("Uptime")
+	p.tabTo("the range", func(f focused) bool { return f.Name == "10 min" })
+	p.keys(kb.Enter)
+	p.showsRange("10 min")
+	p.settles()
+	p.hasFocus("10 min")
+	p.press("1 h")
+	p.showsRange("1 h")
+	p.settles()
+	p.hasFocus("1 h")
+}

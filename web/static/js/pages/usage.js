@@ -78,7 +78,8 @@ export function Usage() {
             empty=${html`<${Empty} title="No messages are stored" />`} />
         <//>
         ${use.nodes.length > 0 && html`
-          <${Card} title="Files on each node" lead="With replicas, and space that is reserved or yet to be compacted. Outside is the rest of the volume. What is in the bin is part of the other columns." flush>
+          <${Card} title="Files on each node" flush
+            lead="With replicas, and space that is reserved or yet to be compacted. Outside is the rest of the volume. What is in the bin is part of the other columns.">
             <${SmallTable} label="files" columns=${nodeColumns} rows=${use.nodes} keyOf=${(n) => n.name} stacks />
           <//>`}`}<//>
     <//>`;

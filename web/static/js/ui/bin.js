@@ -23,7 +23,7 @@ const lookPause = 250; // ms
 const lookTime = 1500; // ms
 
 /** @param {Scope} scope @param {AbortSignal} [signal] @returns {Promise<Listing>} */
-export async function readBin(scope, signal) {
+async function readBin(scope, signal) {
   let headers = new Headers();
   const removals = await get(`/bin${query(scope)}`, { signal, onResponse: (response) => { headers = response.headers; } });
   return { removals, keptFor: Number(headers.get('Amqpd-Bin-Time')) * 1000, missing: headers.get('Amqpd-Missing-Nodes') ?? '' };

@@ -16,7 +16,10 @@ function draw() {
     ${open.map((d) => html`<${d.component} key=${d.id} ...${d.props} done=${d.done} />`)}
     <div class="toasts" role="status" aria-live="polite">${toasts.map((t) => html`
       <div key=${t.id} class=${cx('toast', t.bad && 'bad')}>
-        <div><span>${t.text}</span>${t.more && html`<small>${withManualLinks(t.more)}</small>`}${t.controls && html`<div class="row" onClick=${() => drop(t.id)}>${t.controls}</div>`}</div>
+        <div>
+          <span>${t.text}</span>${t.more && html`<small>${withManualLinks(t.more)}</small>`}
+          ${t.controls && html`<div class="row" onClick=${() => drop(t.id)}>${t.controls}</div>`}
+        </div>
         <button type="button" class="btn quiet small icon" aria-label="Dismiss" onClick=${() => drop(t.id)}><${Icon} name="close" /></button>
       </div>`)}
     </div>`, host);
