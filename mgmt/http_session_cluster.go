@@ -46,7 +46,7 @@ type sessionState struct {
 	Proof      [sha256.Size]byte
 	Left, Idle time.Duration
 	Ended      bool
-	Sealed     []byte // an older node drops it
+	Sealed     []byte
 	Renewals   int
 }
 
