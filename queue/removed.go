@@ -37,8 +37,8 @@ func (d *details) recordWhole(r *store.Entry, e *entry, seq uint64, mayBeDeliver
 	}
 }
 
-// AppendEntry appends message seq to a list, for a caller that is about to discard it. It appends nothing if there is no such message.
-func (q *Queue) AppendEntry(list []store.Entry, seq uint64) []store.Entry {
+// AppendMessage appends message seq to a list, for a caller that is about to discard it. It appends nothing if there is no such message.
+func (q *Queue) AppendMessage(list []store.Entry, seq uint64) []store.Entry {
 	if q.ring.at(seq) == nil || q.ring.marked(seq, markNote) {
 		return list
 	}
@@ -68,7 +68,7 @@ func (q *Queue) beginTrim() {
 	q.trimming = q.rules.dropsHead() && !q.rules.deadLetter && q.overflows(amount{})
 }
 
-func (q *Queue) listTrimmed(seq uint64, fx *Effects) { fx.Trimmed = q.AppendEntry(fx.Trimmed, seq) }
+func (q *Queue) listTrimmed(seq uint64, fx *Effects) { fx.Trimmed = q.AppendMessage(fx.Trimmed, seq) }
 
 // Trimming reports whether the queue has yet to drop messages for a limit that it has exceeded ever since it got that limit.
 func (q *Queue) Trimming() bool { return q.trimming }

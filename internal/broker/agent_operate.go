@@ -136,7 +136,7 @@ func (q *localQueue) act(t *batch, action queue.Action, positions []uint64, n br
 	for _, position := range positions {
 		seq := n.Seq(position)
 		_, undecided := q.core.Waits(seq)
-		withThis := q.core.AppendEntry(entries, seq)
+		withThis := q.core.AppendMessage(entries, seq)
 		if (mayDecide || !undecided) && q.core.Act(t.now, action, seq, &t.fx) {
 			done, entries = append(done, position), withThis
 		}

@@ -126,7 +126,7 @@ func (q *localQueue) discardWithheld(t *batch, fill *bin.Fill, gone []store.Rang
 	var entries []store.Entry
 	for _, r := range gone {
 		for seq := r.From; seq <= r.To; seq++ {
-			entries = q.core.AppendEntry(entries, seq)
+			entries = q.core.AppendMessage(entries, seq)
 		}
 	}
 	return q.discardInto(t, fill, entries)

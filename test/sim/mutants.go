@@ -27,6 +27,8 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-cut-sequences", "stream", "isolate,abdications"},
 	{"^promise-", "", ""},
+	{"^bin-doubt", "undone", "power,kill,power-at-step,isolate"},
+	{"^bin-", "undone,undone-letters", "power,kill"},
 	{"^standby-", "standby,standby-backlog", "power,stutter"}, // a round copies entries that a power cut then takes back
 	{"^import-", "imported", "isolate,kill,freeze"},
 	{"^ends-", "tidied,expiring,auto-deleted", "isolate,freeze,links"},

@@ -73,7 +73,6 @@ type usage struct {
 	transient int64 // those of the messages that are not in the log
 	bodies    int64 // bytes of their bodies
 	records   int64 // bytes of records
-	stored int64 // the number of records that are in the store
 	memory    int64 // bytes of records and packed entries
 }
 
@@ -86,7 +85,6 @@ func (u *usage) add(v usage, sign int64) {
 	u.messages += sign * v.messages
 	u.transient += sign * v.transient
 	u.bodies += sign * v.bodies
-	u.stored += sign * v.stored
 	u.records += sign * v.records
 	u.memory += sign * v.memory
 }
@@ -255,8 +253,6 @@ type Stats struct {
 	Bytes              int64 // on disk, estimated
 	// NotKept counts the messages that found no room in the bin, or that left it for lack of room.
 	NotKept uint64
-	// References is how many references of the store the bin holds: one for each message, and one for each stored record.
-	References int64
 }
 
 // Stats returns the current totals.
@@ -264,10 +260,12 @@ func (b *Bin) Stats() Stats {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return Stats{
-		Removals: int64(len(b.removals)), Messages: b.used.messages, Bytes: b.used.onDisk(), NotKept: b.notKept.Load(),
-		References: b.used.messages + b.used.stored,
+		Removals: int64(len(b.removals)), Messages: b.used.messages, Bytes: b.used.onDisk(), NotKept: b.NotKept(),
 	}
 }
+
+// NotKept returns the number of the messages that have found no room in the bin, or have left it for lack of room.
+func (b *Bin) NotKept() uint64 { return b.notKept.Load() }
 
 // noteNotKept counts and logs messages for which the bin has no room. A node that is short of room is so for a while, so only
 // one warning is logged for many removals.

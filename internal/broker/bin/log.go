@@ -47,7 +47,6 @@ func (b *Bin) write(g *store.Group, p *part, f *Fill, k *block, entries []store.
 		text, _ := json.Marshal(&p.Record) // it has only strings and numbers
 		p.stored = store.Entry{Seq: b.number(), Pos: g.PutDurable(text, nil, nil), Size: uint32(len(text)), Group: recordEntry}
 		head = append(head, p.stored)
-		b.count(p, usage{stored: 1}, 1)
 	}
 	if f != nil && f.note == 0 && p.stored.Seq != 0 {
 		f.note = b.number()
@@ -138,8 +137,6 @@ func (l *loader) loadRecord(e store.Entry) {
 	p := l.b.partFor(&r)
 	if p.stored.Seq != 0 { // a crash has interrupted the erasure of an earlier removal with that ID
 		l.drop(p.stored)
-	} else {
-		l.b.count(p, usage{stored: 1}, 1)
 	}
 	p.stored, l.parts[e.Seq] = e, p
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"math/bits"
 	"slices"
+	"time"
 
 	"amqpd/store"
 )
@@ -42,7 +43,8 @@ type entry struct {
 	seq     uint64
 	end     store.LSN // of its record, or of the group that has it
 	expires bool
-	settled store.LSN // the end of the record that removes it, or 0
+	at      time.Duration // when it was logged; only for an entry of the bin
+	settled store.LSN     // the end of the record that removes it, or 0
 }
 
 // sameStage reports whether two entries are in the same queue. A step to another queue changes the payload, except for
@@ -91,6 +93,10 @@ func (w *World) Enqueued(s *store.Store, queue uint64, logged *store.Entry, end 
 		return
 	}
 	e := &entry{payload: p, replica: replicaID{s, queue}, node: n, process: n.process, seq: logged.Seq, end: end, expires: logged.Expiry != 0}
+	if queue == binQueue {
+		w.binned(e)
+		return
+	}
 	p.message.entries = append(p.message.entries, e)
 	n.entries[queue] = append(n.entries[queue], e)
 }

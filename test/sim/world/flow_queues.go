@@ -287,16 +287,18 @@ func (t *traffic) httpMessage(m *message) object {
 
 func overHTTP(t *traffic) {
 	t.drain(t.name)
+	go t.publishOverHTTP()
+}
+
+func (t *traffic) publishOverHTTP() {
 	post := func(m *message) (bool, error) {
 		var result struct{ Routed bool }
 		err := t.w.anyNode().request("POST", "exchanges/%2F/amq.default/publish", t.httpMessage(m), &result)
 		return result.Routed, err
 	}
-	go func() {
-		for {
-			t.w.logf("  publisher of %s: %v", t.name, t.oneByOne(post))
-		}
-	}()
+	for {
+		t.w.logf("  publisher of %s: %v", t.name, t.oneByOne(post))
+	}
 }
 
 // The flow bulk keeps a backlog that fits the disks once, but not twice.

@@ -39,6 +39,7 @@ type flow struct {
 	autoDelete bool // of that queue
 	unmirrored bool // one of its queues has no mirror, at least at times
 	toOneNode  bool // that is its last queue, and the first has mirrors
+	usesBin    bool // an operator undoes the removals of its messages
 	clustered  bool // it makes no sense on a single node
 
 	fifo      bool // it has one consumer, and only a higher priority overtakes
@@ -180,6 +181,8 @@ var flows = []flow{
 		},
 		onward: true, varies: anyRoute | anyTime,
 	},
+	{name: "undone", start: undoing, usesBin: true, temporary: true, late: true, varies: anyType},
+	{name: "undone-letters", start: undoingLetters, usesBin: true, temporary: true, moves: true, varies: anyType},
 
 	// Queues that end.
 	{name: "expiring", arguments: object{"x-expires": shortExpiry.Milliseconds()}, start: subscribing, rules: flagged, temporary: true},

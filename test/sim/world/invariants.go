@@ -62,6 +62,7 @@ var invariants = []invariant{
 
 	{"the replicas end up equal and empty", atEnd, time.Minute, replicasAgree},
 	{"the mirrors end up with all receipts and commits", atEnd, time.Minute, func(w *World) error { return w.auditor.AtRest() }},
+	{"each reference has its entry", atEnd, time.Minute, referencesAreExact},
 	{"a flow's own check passes", atEnd, time.Minute, eachFlow((*traffic).audit)},
 }
 

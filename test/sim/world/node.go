@@ -194,6 +194,7 @@ func (n *node) Write(lines []byte) (int, error) {
 		n.w.logf("    %v %s", n, line)
 		n.w.checkSetAside(line)
 		n.checkLogged(line)
+		n.w.checkBinLog(line)
 		_, message, _ := strings.Cut(line, `msg="`)
 		message, _, _ = strings.Cut(message, `"`)
 		n.w.report.Events["log: "+message]++

@@ -134,6 +134,9 @@ func (w *World) Removes(client, what string, id uint64) {
 func (w *World) Purges(client, queue string) {
 	if t := w.trafficNamed(queue); t != nil {
 		t.purged = w.now()
+		if t.usesBin {
+			t.exposeToPurge()
+		}
 	}
 	a := w.attempts[client]
 	if a == nil {

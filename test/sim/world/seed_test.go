@@ -50,6 +50,7 @@ func TestSeed(t *testing.T) {
 			Broker: (*server.Server).SimBroker, CutOff: (*broker.Broker).SimCutOff, Replica: (*broker.Broker).SimReplica,
 			Entries: (*broker.Broker).SimEntries, Names: (*broker.Broker).SimNames, Votes: (*broker.Broker).SimVotes,
 			Unsynced: (*disk.MemoryFS).SimUnsynced, Import: migrate.SimImport,
+			NotKept: (*broker.Broker).SimNotKept, References: (*broker.Broker).SimReferences,
 		})
 		net.Simulated = func() net.SimHost { return w.Host() }
 		disk.Simulated = func() disk.SimVolume { return w.Volume() }

@@ -47,6 +47,7 @@ type message struct {
 	sent, confirmed time.Duration // confirmed is 0 until it is
 	delivered       time.Duration // when a consumer last worked on it
 	delay           time.Duration // the least time that it takes
+	exposed         time.Duration // when a removal took it, unless it has become safe in a bin since
 	hasProperties   bool          // it was published with those of traffic.publishing
 	transient       bool          // it is not persistent
 	waiting         bool          // its publisher is still connected, and has no answer

@@ -40,6 +40,7 @@ type World struct {
 	detours   detours
 	upgrade   upgrade
 	forced    forcedEra
+	bins      bins
 	attempts  map[string]*attempt // by the address of the client
 
 	secondSite *secondSite // nil unless a flow has a standby
@@ -67,6 +68,7 @@ func New(p *Plan, o Options, s Seams) *World {
 		processes: []*node{nil}, replicas: map[uint64]*replicaRecord{}, salvaged: map[string]bool{}, promoted: map[string]bool{},
 		round: &round{theme: &theme{}},
 	}
+	w.bins.notKept = map[int]uint64{}
 	w.attempts = map[string]*attempt{}
 	w.detours = detours{open: map[string][]detour{}, taken: map[string]time.Duration{}}
 	w.auditor = audit.New(s.Process, w.violate, w.hurry)
@@ -203,6 +205,7 @@ const pollInterval = 200*time.Millisecond + 1
 func (w *World) watch() {
 	for range time.Tick(pollInterval) {
 		w.observeReplicas()
+		w.observeBins()
 		w.salvage()
 		w.verify(always)
 	}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"maps"
 	"slices"
 
@@ -134,3 +135,11 @@ func (t *batch) simProposes(command meta.Command) {
 		}
 	}
 }
+
+// SimReferences checks the bin's own counts, and the references of the store.
+func (b *Broker) SimReferences() error {
+	return errors.Join(b.bin.Verify(), b.store.SimCheckReferences())
+}
+
+// SimNotKept is BinStats().NotKept without the bin's lock.
+func (b *Broker) SimNotKept() uint64 { return b.bin.NotKept() }

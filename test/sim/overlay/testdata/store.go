@@ -1,6 +1,8 @@
 package store
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"unsafe"
 
@@ -100,4 +102,42 @@ func (s *Store) SimFollows(queue uint64) (done func()) {
 	}
 	s.log.sim.follows[queue] = true
 	return func() { delete(s.log.sim.follows, queue) }
+}
+
+// SimCheckReferences compares each segment's references with the live entries of its messages. The store must be at rest.
+func (s *Store) SimCheckReferences() error {
+	k := s.compactor
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	err := k.catchUp()
+	entries := map[uint32]int{}
+	count := func(e *Entry) {
+		if g := s.segments.get(e.Pos.segment()); !e.Note() && g != nil && g.has(e.Pos.offset()) {
+			entries[g.id]++
+		}
+	}
+	for _, r := range k.runs {
+		err = errors.Join(err, s.eachBlock(r, func(b runBlock, payload []byte) error { return s.eachLive(b, payload, count) }))
+	}
+	found, end := gatherer{index: s.index, queues: map[uint64]*gathered{}}, k.synced()
+	s.segments.each(func(_ uint32, g *segment) bool {
+		switch {
+		case g.indexed || g.base >= end:
+		case g.sealed.Load():
+			err = errors.Join(err, k.gather(&found, g, uint32(min(LSN(g.end.Load()), end-g.base))))
+		default:
+			err = errors.Join(err, k.gather(&found, g, uint32(end-g.base)))
+		}
+		return true
+	})
+	for _, late := range found.queues {
+		err = errors.Join(err, late.each(count))
+	}
+	s.segments.each(func(id uint32, g *segment) bool {
+		if n := references(g.refs.Load()); n != entries[id] {
+			err = errors.Join(err, fmt.Errorf("segment %d has %d references and %d entries", id, n, entries[id]))
+		}
+		return true
+	})
+	return err
 }

@@ -1,0 +1,186 @@
+package world
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"amqpd/internal/api"
+)
+
+// In the flows undone and undone-letters, an operator makes mistakes and undoes them, also twice at once and during faults. Each
+// confirmed message must arrive in the end, and at most one of its deliveries may lack the redelivered flag.
+
+// binQueue is the number under which a store has the entries of its bin.
+const binQueue = 1<<63 | 1
+
+// bins is what the world knows of the nodes' bins.
+type bins struct {
+	unsynced []*entry       // the entries of bins that are not known to be durable yet
+	notKept  map[int]uint64 // the last count of each process
+	// unsureAt is when a bin was last off, or had to count messages as not kept.
+	unsureAt time.Duration
+}
+
+// binned is called when a store has logged an entry of its bin. Mirrors may drop the message before that entry is durable.
+func (w *World) binned(e *entry) {
+	if !e.message.traffic.usesBin {
+		return
+	}
+	e.at = w.now()
+	e.message.exposed, e.message.resent = w.now(), true
+	w.bins.unsynced = append(w.bins.unsynced, e)
+}
+
+// exposeToPurge is called when a leader begins a purge, which is logged whole before its steps fill the bin.
+func (t *traffic) exposeToPurge() {
+	n := t.w.caller()
+	q, exists := n.broker.Definitions().Queue("/", t.name)
+	if !exists {
+		return
+	}
+	for _, e := range t.w.seams.Entries(n.broker, q.ID) {
+		if m := n.payloads[e.Pos].message; m != nil {
+			m.exposed = t.w.now()
+		}
+	}
+}
+
+// observeBins notes which messages have become safe in a bin, and whether all bins keep what they are given.
+func (w *World) observeBins() {
+	b := &w.bins
+	b.unsynced = slices.DeleteFunc(b.unsynced, func(e *entry) bool {
+		isDurable := e.node.process == e.process && e.end <= e.replica.store.Durable()
+		if isDurable && e.message.exposed <= e.at {
+			e.message.exposed = 0
+		}
+		return isDurable || e.node.process != e.process
+	})
+	for _, n := range w.nodes {
+		if n.broker != nil && (n.broker.BinTime() == 0 || w.seams.NotKept(n.broker) != b.notKept[n.process]) {
+			b.unsureAt, b.notKept[n.process] = w.now(), w.seams.NotKept(n.broker)
+		}
+	}
+}
+
+// checkBinLog notices the messages that a node counts as not kept just before its process ends.
+func (w *World) checkBinLog(line string) {
+	if strings.Contains(line, "the bin has no room") {
+		w.bins.unsureAt = w.now()
+	}
+}
+
+// mayBeUnkept reports whether the manual allows that a removed message cannot be brought back.
+func (t *traffic) mayBeUnkept(m *message) bool {
+	w := t.w
+	isInterrupted := m.exposed != 0 && !w.calm(m.exposed, m.exposed+aftermath)
+	return isInterrupted || m.sent <= w.bins.unsureAt+aftermath || w.cameAfter(losesDisk|leaves, m.sent)
+}
+
+// undoing has a backlog that the operator purges, discards and deletes.
+func undoing(t *traffic) {
+	w := t.w
+	definition := object{"durable": true, "arguments": w.queueArguments(t.kind, t.arguments)}
+	w.put(queuePath(t.name), definition)
+	t.startUndoing(t.name)
+	go func() {
+		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(8 * time.Second)) {
+			n := w.anyNode()
+			switch rand.N(4) {
+			case 0:
+				n.order("DELETE", queuePath(t.name)+"/contents", nil)
+			case 1:
+				n.order("POST", queuePath(t.name)+"/transfers", object{"action": "delete", "filter": object{}})
+			case 2:
+				n.order("DELETE", queuePath(t.name), nil)
+			default: // an application declares its queue again, possibly on another node
+				n.order("PUT", queuePath(t.name), definition)
+			}
+		}
+	}()
+}
+
+// undoingLetters has a queue whose dead-letter exchange is misspelt. The operator brings the dead letters to another queue.
+func undoingLetters(t *traffic) {
+	arguments := object{"x-message-ttl": jobDelay.Milliseconds(), "x-dead-letter-exchange": "misspelt"}
+	t.w.declare(t.name, t.kind, arguments)
+	t.w.declare(t.name+".out", "quorum", nil)
+	t.startUndoing(t.name + ".out")
+}
+
+// startUndoing starts a publisher, two operators who undo the flow's removals into a queue, and that queue's consumer.
+func (t *traffic) startUndoing(into string) {
+	w, found := t.w, t.name+".found"
+	w.declare(found, "quorum", nil)
+	t.mayRemove = t.mayBeUnkept
+	unflagged := map[*message]int{}
+	t.consume(into, nil, func(m *message, d amqp.Delivery) bool {
+		if !d.Redelivered {
+			unflagged[m]++
+		}
+		if unflagged[m] > 1 && w.remembers(m.sent) && !w.cameAfter(losesDisk, m.sent) {
+			w.violate("an undo adds no unflagged duplicate", "%v", m)
+		}
+		return true
+	})
+	w.client("consumer of "+found, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		return receive(ch, found, nil, func(d amqp.Delivery) error {
+			for m := range w.labelled(d.Body) {
+				m.arrived = m.arrived || m.traffic.usesBin // it may be a stale copy from any flow
+			}
+			return d.Ack(false)
+		})
+	}))
+	go t.publishOverHTTP()
+	for range 2 {
+		go func() {
+			for {
+				time.Sleep(rand.N(10 * time.Second))
+				t.undoAll(w.anyNode(), into, found)
+			}
+		}()
+	}
+}
+
+// undoAll undoes the flow's removals. Those that a node has found without a name go to a queue of their own.
+func (t *traffic) undoAll(n *node, into, found string) {
+	var list []api.Removal
+	if n.request("GET", "bin", nil, &list) != nil {
+		return
+	}
+	for _, r := range list {
+		path := "bin/" + r.ID + "/undo"
+		switch {
+		case r.Reason == api.Undefined:
+			n.order("POST", path, object{"to": found})
+		case r.Queue != t.name:
+		case into != t.name:
+			n.order("POST", path, object{"to": into})
+		default:
+			n.order("POST", path, nil)
+		}
+	}
+	if _, exists := t.w.definitions().Queue("/", t.name); !exists && len(list) == 0 { // no bin has its definition
+		n.order("PUT", queuePath(t.name), object{"durable": true, "arguments": t.w.queueArguments(t.kind, t.arguments)})
+	}
+}
+
+// referencesAreExact checks that each store has as many references to each segment as it has entries. One too few could let the
+// compactor drop a live message, and one too many keeps a segment for ever.
+func referencesAreExact(w *World) error {
+	for _, n := range w.nodes {
+		result := make(chan error, 1)
+		go func() {
+			w.seams.Enter(n.process)
+			result <- w.seams.References(n.broker)
+		}()
+		if err := <-result; err != nil {
+			return fmt.Errorf("%v: %w", n, err)
+		}
+	}
+	return nil
+}
