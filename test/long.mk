@@ -145,9 +145,11 @@ long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCo
 long.serial-costs = AMQPD_LONG=1 $(RUN) 15m -run SerialCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
+# A purge of ten million messages, thousands of purges, and a purge during a disk alarm, beside a release without a bin: BASE=/path/to/amqpd.
+long.bin-costs = TAILS_PERCENT=100 TAILS_BASE=$(BASE) $(RUN) 30m -run TestBin ./test/perf/tails
 # The worst delay of a steady flow beside a purge, a new limit, a move of 200 queues, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
 # It fails above a delay of MAX_MS, or a peak of MAX_MB.
-long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_MAX_MS=$(or $(MAX_MS),1000) TAILS_MAX_MB=$(or $(MAX_MB),2000) TAILS_RABBITMQ=1 $(RUN) 2h ./test/perf/tails
+long.tails = TAILS_PERCENT=$(or $(PERCENT),100) TAILS_MAX_MS=$(or $(MAX_MS),1000) TAILS_MAX_MB=$(or $(MAX_MB),2000) TAILS_RABBITMQ=1 $(RUN) 2h -run TestTails ./test/perf/tails
 # The median confirm of one virtual host, while 16 clients list or preview the 5,000 queues of another.
 long.neighbours = TAILS_PERCENT=100 TAILS_MEDIAN_MS=$(or $(MEDIAN_MS),20) $(RUN) 10m -run 'Tails/^(lists|previews)$$' ./test/perf/tails
 # The stream protocol. STREAM_OTHER=host:5552 STREAM_OTHER_PID=n measures RabbitMQ beside it.
@@ -200,7 +202,7 @@ $(LONG):
 behaviour-mirrored suites-elsewhere slow engines image: tested
 ageing mixed-versions: tested last-release
 # Speed is measured on the binary as it is shipped.
-TIMED = bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = bin-costs bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd

@@ -6,5 +6,6 @@
 //	TAILS_MAX_MS    if set, the longest delay that amqpd may cause
 //	TAILS_MEDIAN_MS if set, the highest median delay
 //	TAILS_MAX_MB    if set, the highest peak of memory that amqpd may have
+//	TAILS_BASE      a binary without a bin, beside which TestBin measures
 //	TAILS_RABBITMQ  if set, those for one node also run on the RabbitMQ in RABBIT4
 package tails

@@ -22,6 +22,8 @@
 //	                     a crash in between may leave it in both, never in neither.
 //	                     A clean stop adds no duplicate
 //
+// The bin is on throughout, and bin_test.go kills a node during removals and their undo.
+//
 // No other messages may appear, and every body must be intact. Each restart picks a random sync mode,
 // because a process crash must lose nothing in any mode.
 //

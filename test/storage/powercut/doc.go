@@ -29,7 +29,7 @@
 //	delayed, prepared       not delivered early, nor without a commit
 //	conditional deletes     never remove a confirmed message
 //
-// Streams have a load and an audit of their own, in streams_test.go.
+// Streams have a load and an audit of their own, in streams_test.go, and so have removals with their undo, in bin_test.go.
 //
 // TEST_SEED repeats a run's random decisions, but not the timing of its goroutines.
 // POWERCUT_ROUNDS sets the number of disks to test.

@@ -29,6 +29,7 @@ type node struct {
 // start opens a broker on a disk.
 func start(t testing.TB, drive disk.FS, sync store.SyncMode) (*node, error) {
 	b, err := broker.Open(broker.Options{
+		BinTime:  time.Hour,
 		NodeName: "amqpd@test", DataDir: "data", FS: drive, Sync: sync, SegmentSize: segmentSize, LoopbackUsers: []string{},
 		PasswordHashing: meta.HashSHA256, HandshakeTimeout: timeout, // a cheap hash: the test logs in once per image
 	})
