@@ -452,3 +452,52 @@ func TestBin_IsOffDuringAHeldUpgrade(t *testing.T) {
 	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
 	onlyRemoval(t, b, api.Purged, 1)
 }
+
+// What happens to a message after its arrival is in notes, which the bin does not keep. Its entry must carry that state.
+func TestBin_KeepsDueTimesKeysAndDecisions(t *testing.T) {
+	t.Parallel()
+	for _, remove := range []func(*client){
+		func(k *client) { call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"}) },
+		func(k *client) { call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"}) },
+	} {
+		timed(t, Options{BinTime: day}, func(t *testing.T, b *Broker, k *client) {
+			k.guest().durable(1, "q", fields("x-prepared-messages", true, "x-message-deduplication", true, "x-delayed-delivery", true))
+			k.confirms(1)
+			k.publish(1, "", "q", withHeaders("x-prepare", "a"), "undecided")
+			k.publish(1, "", "q", withHeaders("x-prepare", "b"), "committed")
+			k.publish(1, "", "q", withHeaders("x-commit", "b"), "")
+			k.publish(1, "", "q", withHeaders("x-deduplication-header", "c"), "keyed")
+			k.publish(1, "", "q", withHeaders("x-delay", "30000"), "delayed")
+			k.awaitConfirms(1, 5)
+			remove(k)
+			time.Sleep(20 * time.Second)
+			list, _ := b.Removals(binUser(b, "guest"))
+			undoAll(t, b, list[0], "")
+			k.publish(1, "", "q", withHeaders("x-deduplication-header", "c"), "a duplicate")
+			k.awaitConfirms(1, 6)
+			k.wantGets("q", "committed", "keyed")
+			time.Sleep(11 * time.Second)
+			k.publish(1, "", "q", withHeaders("x-commit", "a"), "")
+			k.awaitConfirms(1, 7)
+			k.wantGets("q", "undecided", "delayed")
+		})
+	}
+}
+
+// A queue that owes dead letters is retired instead of deleted, and purges its other messages.
+func TestBin_QueueThatIsRetired(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "source", lettersToWork.With("x-queue-type", amqp.LongStr("quorum")).
+		With("x-dead-letter-strategy", amqp.LongStr("at-least-once")).With("x-overflow", amqp.LongStr("reject-publish")))
+	die(k, 100, 3) // they wait for the queue work
+	bodies := fillQueue(k, "source", 5, persistent)
+	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "source"})
+	undoAll(t, b, onlyRemoval(t, b, api.Deleted, 8), "")
+	got, _ := takeAll(t, b, "/", "source")
+	if slices.Sort(got); !slices.Equal(got, slices.Sorted(slices.Values(append(bodies, "100", "101", "102")))) {
+		t.Errorf("the queue has %q", got)
+	}
+	wantEmptyBin(t, b)
+}
