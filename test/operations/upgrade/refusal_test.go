@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"amqpd/internal/plumbing/rollback"
@@ -75,13 +74,12 @@ func TestFormatOfMembersIsRaisedWhenTheUpgradeIsFinal(t *testing.T) {
 	}
 }
 
-// A node that comes straight from 0.6.0 may be taken back to that release, because a hold leaves the format as it is.
-func TestHoldAfterASkippedReleaseWritesNothingThatItMisreads(t *testing.T) {
+// The way back leads only to the last release. An older one would misread what the node writes, so it must be kept out at once.
+func TestHoldAfterASkippedReleaseRaisesTheFormat(t *testing.T) {
 	t.Parallel()
-	for data, waits := range map[string]bool{"testdata/format-6-0.6.0": true, "testdata/format-6-0.7.0": false, lastData: false} {
-		n := amqpd.StartAt(t, unpack(t, data+"-stopped.tar.gz"), holdUpgrade)
-		must.Equal(t, strings.Contains(string(n.Ask(http.MethodGet, "/api/upgrade", "")), "letter-notes"), waits)
-	}
+	n := amqpd.StartAt(t, unpack(t, "testdata/format-6-0.6.0-stopped.tar.gz"), holdUpgrade)
+	n.Shows("/api/upgrade", `"held":true`)
+	must.Equal(t, formatOf(t, n.Data()), rollback.Format)
 }
 
 func TestLastReleaseRefusesOurDirectory(t *testing.T) {
