@@ -138,7 +138,7 @@ func TestSort_CrashAtEveryOperation(t *testing.T) {
 	var sorting atomic.Bool
 	var images []*disk.MemoryFS
 	s := reopenAll(t, sortOptions(t, &disk.FaultyFS{FS: m, Before: func(op disk.Op) error {
-		if strings.HasSuffix(op.Name, "FORMAT") && op.Kind == disk.OpOpen && len(m.Content("/data/log/"+segmentName(3))) > 0 {
+		if op.Kind == disk.OpCreate && strings.HasSuffix(op.Name, segmentSuffix+unfinished) {
 			sorting.Store(true)
 		}
 		if sorting.Load() && op.Kind.Changes() && (long() || len(images) < race.Pick(24, 4)) {

@@ -288,21 +288,6 @@ func TestDeletedReplicasLeaveNothing(t *testing.T) {
 	})
 }
 
-func TestOnlyAStreamChangesTheFormat(t *testing.T) {
-	fsys := disk.NewMemoryFS()
-	n := start(t, fsys, Options{})
-	for _, want := range []string{"format 2", "format 3"} {
-		if err := n.store.RenewNode(); err != nil {
-			t.Fatal(err)
-		}
-		n = n.restart()
-		if got := string(fsys.Content("/data/FORMAT")); !strings.Contains(got, want) {
-			t.Errorf("FORMAT has %q, want %s", got, want)
-		}
-		n.single(1)
-	}
-}
-
 func TestClearRemovesStreams(t *testing.T) {
 	for _, fsys := range []disk.FS{disk.NewMemoryFS(), disk.SystemFS{}} {
 		synctest.Test(t, func(t *testing.T) {

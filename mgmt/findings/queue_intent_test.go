@@ -25,7 +25,9 @@ func TestQueue_WarnsOfAChangeForTheWorse(t *testing.T) {
 		}
 	}
 	taken := func(q *Queue) { q.Stats[broker.DeliverGet], q.Stats[broker.Ack] = 500, 500 }
-	dropping := func(q *Queue) { q.Discards = &broker.Discards{All: broker.DiscardCounts{0, 50}, Lost: 50, At: noon} }
+	dropping := func(q *Queue) {
+		q.Discards = &broker.Discards{All: broker.DiscardCounts{0, 50}, Lost: 50, ByReason: [6]float64{0, 50}, At: noon}
+	}
 	limited, ttl := argument("x-max-length", amqp.Long(1000)), argument("x-message-ttl", amqp.Long(60_000))
 	rejects := argument("x-overflow", amqp.LongStr("reject-publish"))
 	for name, c := range map[string]struct {

@@ -69,7 +69,7 @@ func overloaded(q *Queue) {
 }
 
 func looping(q *Queue) {
-	q.Loop = &broker.RedeliveryLoop{Returns: 6, First: earlier(12 * time.Second), Last: earlier(2 * time.Second), Gap: 2000, User: "billing", Closed: true}
+	q.Loop = &broker.RedeliveryLoop{Returns: 6, First: earlier(12 * time.Second), Last: earlier(2 * time.Second), Gap: 2000, User: "billing", By: broker.ClientIdentity{User: "billing"}, Closed: true}
 }
 
 func overdue(q *Queue)    { q.StuckAt = earlier(time.Second) }
@@ -91,7 +91,7 @@ func mixedTTLs(q *Queue) { q.BlockedExpiry, q.HeadExpiry = earlier(time.Minute),
 
 func expired(q *Queue) {
 	q.Expired = 50
-	q.Discards = &broker.Discards{All: broker.DiscardCounts{50}, Lost: 50, Consumed: 50, At: noon}
+	q.Discards = &broker.Discards{All: broker.DiscardCounts{50}, Lost: 50, ByReason: [6]float64{50}, Consumed: 50, At: noon}
 }
 
 func twoReplicas(second nodes.Copy) change {
