@@ -216,7 +216,7 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 	noteUndone(c, r, done)
 	switch shortfall := done.Shortfall(); {
 	case done.Left > 0 || len(done.Problems) > 0:
-		return fmt.Errorf("the undo is not complete: %s. Then repeat the command", shortfall)
+		return fmt.Errorf("the undo is not complete: %s. The same command continues from there", shortfall)
 	case shortfall != "":
 		return fmt.Errorf("the undo is not complete: %s", shortfall)
 	}

@@ -14,7 +14,7 @@ import (
 // everyPage lists the URLs of the pages that exist on every node.
 var everyPage = [][]string{
 	{""}, {"connections"}, {"channels"}, {"exchanges"}, {"exchanges", "/", "amq.topic"}, {"queues"}, {"queues", "/", "seen"}, {"health"}, {"topology"}, {"messages"}, {"messages", "/", "seen"}, {"retained"},
-	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"usage"}, {"trace"}, {"links"}, {"definitions"}, {"audit"}, {"cluster"}, {"timeline"},
+	{"admin"}, {"users"}, {"users", "guest"}, {"vhosts"}, {"vhosts", "/"}, {"policies"}, {"operator-policies"}, {"limits"}, {"usage"}, {"trace"}, {"links"}, {"definitions"}, {"audit"}, {"cluster"}, {"timeline"}, {"bin"},
 }
 
 // runAxe runs axe-core on the current page.
@@ -141,7 +141,7 @@ func (p *page) examine(theme string, check func(where string)) {
 	p.press("More actions")
 	check(theme + ": a menu")
 	p.press("Delete queue")
-	p.says("What will be lost")
+	p.says("What will be removed")
 	check(theme + ": a question")
 	p.press("Cancel")
 	p.visit("queues")

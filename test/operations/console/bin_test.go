@@ -70,7 +70,7 @@ func TestBin_Page(t *testing.T) {
 	p.says("The bin keeps 2 removals until")
 	n.must(http.MethodPut, "/policies/%2F/cap", map[string]any{"pattern": "^capped$", "definition": map[string]any{"max-length": 1}})
 	p.binHas(n, 3)
-	p.press("Undo or forget them in the bin")
+	p.press("Open the bin to undo or erase them")
 	p.is("Bin")
 	p.fits("bin", "removals")
 

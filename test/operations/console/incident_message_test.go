@@ -82,7 +82,7 @@ func TestIncident_RejectedIntoNothing(t *testing.T) {
 		}
 	}
 	reject(20)
-	p.says("100 % of recent messages were rejected by a consumer, and are lost")
+	p.says("100 % of recent messages were rejected by a consumer, and go to the bin")
 	p.fits("rejected-queue", "Discarded")
 	n.must(http.MethodPut, "/exchanges/%2F/dlxx", map[string]any{"type": "direct"})
 	reject(20)
@@ -97,7 +97,7 @@ func TestIncident_DelayedIntoNothing(t *testing.T) {
 	p := n.asGuest()
 	p.visit("health")
 	p.says("“dlxx” does not exist")
-	p.says("recent messages expired, and are lost")
+	p.says("recent messages expired, and go to the bin")
 	p.lacks("Raise the TTL")
 	p.lacks("Start a consumer")
 	p.lacks("then dead-lettered")

@@ -7,14 +7,16 @@ import { useState, useEffect } from './dom.js';
 /**
  * Splits a hash into decoded segments and its query.
  * @param {string} hash
- * @returns {{segments: string[], query: Record<string,string>, key: string}} key is the path without the query
+ * @returns {{segments: string[], query: Record<string,string>, key: string}} key identifies the page, whatever its query
  */
 function parseHash(hash) {
   const text = hash.replace(/^#?\/?/, '');
   const at = text.indexOf('?');
   const path = at < 0 ? text : text.slice(0, at);
   const query = Object.fromEntries(new URLSearchParams(at < 0 ? '' : text.slice(at + 1)));
-  return { segments: path === '' ? [] : path.split('/').map(decode), query, key: path };
+  const segments = path === '' ? [] : path.split('/').map(decode);
+  // A typed address may have amqpd@host where href writes amqpd%40host. Both are one page, which must not be drawn anew.
+  return { segments, query, key: JSON.stringify(segments) };
 }
 
 function decode(segment) {

@@ -16,7 +16,7 @@ function Actions({ removal: r }) {
   const button = (label, run) => html`
     <button type="button" class="btn small" aria-label=${`${label}: ${contentsOf(r)}`} onClick=${run}>${label}</button>`;
   return html`
-    <div class="row">
+    <div class="row own-line">
       ${r.reason !== 'undefined' && button('Undo', () => undoRemoval(r))}
       ${r.kind !== 'vhost' && r.messages > 0 && button('Undo to another queue', () => undoRemoval(r, true))}
       ${button('Forget', () => forgetRemoval(r))}

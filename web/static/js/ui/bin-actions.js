@@ -27,7 +27,7 @@ const summaryOf = ({ returned, declared }) => `${plural(returned, 'message')} br
 const Outcome = ({ undone, done }) => html`
   <div class="stack">
     <p class="strong" role="status">${summaryOf(undone)}.</p>
-    ${undone.reason && html`<${Note} tone="bad" title="Not all is back">${`${undone.reason}. What is still in the bin can be undone again.`}<//>`}
+    ${undone.reason && html`<${Note} tone="bad" title="Not all is back">${`The node reported: ${undone.reason}.`}<//>`}
     ${undone.expired > 0 && html`
       <${Note} tone="warn" title=${`The TTL of ${plural(undone.expired, 'message')} had run out`}>The queue has expired or dead-lettered them at once.<//>`}
     ${undone.skipped.length > 0 && html`
@@ -61,11 +61,12 @@ function UndoDialog({ removal: r, elsewhere, done }) {
     if (hasMoreToSay) setOutcome(undone);
     else done(true);
   };
+  const question = elsewhere ? 'Undo to another queue' : 'Undo the removal?';
   const cancel = html`
     <button type="button" class="btn" onClick=${() => done(false)}>${running ? 'Close' : 'Cancel'}</button>
     <span class="muted" role="status">${running && 'Undoing …'}</span>`;
   return html`
-    <${Dialog} title=${elsewhere ? 'Undo to another queue' : 'Undo the removal?'} done=${done}>
+    <${Dialog} title=${outcome ? 'The result of the undo' : question} done=${done}>
       ${outcome ? html`<${Outcome} undone=${outcome} done=${done} />` : html`
         <${Form} send=${send} button="Bring back" extra=${cancel} cols=${false}>
           <p class="break">

@@ -32,16 +32,19 @@ async function readBin(scope, signal) {
 /** Like usePoll, for a Listing. @param {Scope} scope @param {boolean} [once] */
 export const useBin = (scope, once) => usePoll(`/bin${query(scope)}`, { once, load: (signal) => readBin(scope, signal) });
 
+const condition = 'The bin keeps what is removed at once, if it has room.';
+
 /**
  * Says in a question whether the bin is likely to keep what the action removes. It shows nothing if the node has no bin.
  * @param {{scope: Scope}} props
  */
 export function BinOutlook({ scope }) {
-  const bin = useBin(scope, true).data;
-  if (!bin) return null;
+  const { data: bin, error } = useBin(scope, true);
+  // The note is there from the start, so that the buttons below it do not move when the answer comes.
+  if (!bin) return !error && html`<${Note} title="Looking at the bin …">${condition}<//>`;
   return bin.keptFor === 0
     ? html`<${Note} tone="warn" title="This cannot be undone">The bin is off.<//>`
-    : html`<${Note} title=${`This can be undone for ${span(bin.keptFor)}`}>The bin keeps what is removed at once, if it has room.<//>`;
+    : html`<${Note} title=${`This can be undone for ${span(bin.keptFor)}`}>${condition}<//>`;
 }
 
 /**
@@ -87,7 +90,7 @@ function sayKept(removals, scope) {
   };
   offer(`The bin keeps ${isOne ? 'this' : plural(removals.length, 'removal')} until ${time(first.until)}`, html`
     ${isOne && html`<button type="button" class="btn small" onClick=${undo}>Undo</button>`}
-    <a class="btn small" href=${href(['bin'])}>${isOne ? 'Forget it in the bin' : 'Undo or forget them in the bin'}</a>`);
+    <a class="btn small" href=${href(['bin'])}>${isOne ? 'Open the bin to erase it' : 'Open the bin to undo or erase them'}</a>`);
 }
 
 /** @param {Listing} bin */
