@@ -50,9 +50,12 @@ func undoCommand() *cobra.Command {
   amqpd undo 3f9c2a71b0de --forget               # erase it now`,
 	}
 	cmd.Flags().StringVar(&u.queue, "queue", "", "list only the removals of the queue with this `name`")
-	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue`, in --vhost if that is given")
+	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue`, which is declared if it is missing")
 	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal, so that nobody can undo it")
-	return newCommand(u.addFlags(cmd), u.run)
+	newCommand(u.addFlags(cmd), u.run)
+	vhost := cmd.Flags().Lookup("vhost")
+	vhost.Usage, vhost.DefValue = "list only the virtual host with this `name`, or find the queue of --to there", ""
+	return cmd
 }
 
 func (u *undoer) run(c *call, args []string) error {

@@ -39,6 +39,8 @@ func TestBin_UndoFromTheToastAndTheTimeline(t *testing.T) {
 		t.Errorf("the queue has %d messages", got)
 	}
 
+	p.visit("bin")
+	p.says("The bin is empty")
 	n.must(http.MethodDelete, "/queues/%2F/orders", nil)
 	p.visit("timeline")
 	const undo = "Undo: the deleted queue “orders” with 3 messages"
@@ -74,6 +76,7 @@ func TestBin_Page(t *testing.T) {
 	p.is("Bin")
 	p.fits("bin", "removals")
 
+	p.expect("status of 409")
 	p.press("Undo: 2 messages that a lowered limit dropped from “capped”")
 	p.says("Raise the queue’s limit first")
 	p.press("Bring back")

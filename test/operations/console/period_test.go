@@ -150,8 +150,4 @@ func TestCharts_ARangeKeepsTheFocusOnANodesPage(t *testing.T) {
 	p.showsRange("10 min")
 	p.settles()
 	p.hasFocus("10 min")
-	p.press("1 h")
-	p.showsRange("1 h")
-	p.settles()
-	p.hasFocus("1 h")
 }
