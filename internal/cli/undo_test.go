@@ -6,8 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"amqpd/internal/cli/ctl"
 )
 
 var undoCommand = regexp.MustCompile(`To undo: amqpd undo (\w+) `)
@@ -122,4 +125,22 @@ func TestUndo_CommandsSayThatTheBinIsOff(t *testing.T) {
 	contains(t, n.ok("queue", "purge", "orders", "--dry-run").out, "The bin is off, so this cannot be undone.")
 	contains(t, n.ok("queue", "purge", "orders", "--yes").errOut, "Nothing was kept for an undo, because the bin is off.")
 	contains(t, n.ok("undo").errOut, "is off")
+}
+
+func TestUndo_IsOfferedByCtlButNotToRabbitMQScripts(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "orders")
+	purge := func(tool string, flags ...string) (errOut string) {
+		n.fill("orders", "one")
+		var out, notes strings.Builder
+		args := slices.Concat(n.flags, flags, []string{"purge_queue", "orders"})
+		if code := ctl.Run(tool, args, ctl.IO{Out: &out, Err: &notes}); code != 0 || strings.Contains(out.String(), "bin") {
+			t.Fatalf("%s exits with %d: %s%s", tool, code, &out, &notes)
+		}
+		return notes.String()
+	}
+	contains(t, purge("amqpd ctl"), `The bin keeps 1 message purged from "orders" until`, "To undo: amqpd undo ", "--forget")
+	if notes := purge("amqpd ctl", "-q") + purge("rabbitmqctl"); notes != "" {
+		t.Errorf("a script gets %q", notes)
+	}
 }
