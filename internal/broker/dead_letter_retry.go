@@ -314,6 +314,7 @@ func (x *retryList) conclude(t *batch, window []deadLetter) (more bool) {
 	}
 	defer x.q.noteProgress(x.q.routedLetters())
 	x.q.noteStored(window)
+	x.q.keepUntaken(t, window)
 	var gone []store.Range
 	from, left, news := x.sweep.Next, 0, false
 	for i := range window {

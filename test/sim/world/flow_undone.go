@@ -130,7 +130,7 @@ func (t *traffic) startUndoing(into string) {
 	w.client("consumer of "+found, portAMQP, onChannel(func(ch *amqp.Channel) error {
 		return receive(ch, found, nil, func(d amqp.Delivery) error {
 			for m := range w.labelled(d.Body) {
-				m.arrived = m.arrived || m.traffic.usesBin // it may be a stale copy from any flow
+				m.mayBeLost = m.mayBeLost || m.traffic.usesBin // it may be a stale copy from any flow
 			}
 			return d.Ack(false)
 		})
