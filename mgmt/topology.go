@@ -13,6 +13,7 @@ import (
 	"amqpd/internal/auth"
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/topology"
 	"amqpd/internal/policy"
 )
@@ -58,13 +59,13 @@ func exportTopology(c *call) error {
 // hasNoEffect reports whether an object of the broker does nothing. An import stores such objects, but a plan refuses them.
 func (c *call) hasNoEffect(view *meta.View, o topology.Object) bool {
 	switch o.Section {
-	case topology.Exchanges:
+	case document.Exchanges:
 		return !c.s.broker.KnownExchangeType(o.Text("type"))
-	case topology.Bindings:
+	case document.Bindings:
 		return matchesNothing(view, o)
-	case topology.Policies:
+	case document.Policies:
 		return len(o.Table("definition")) == 0 || policy.CheckPattern(o.Text("pattern")) != nil
-	case topology.Parameters:
+	case document.Parameters:
 		_, isKnown := components[o.Text("component")]
 		return !isKnown
 	}
@@ -164,7 +165,7 @@ func (a *application) readBroker() error {
 	}
 	named := a.Vhosts()
 	for v := range a.view.Vhosts() {
-		o := topology.Object{Section: topology.Vhosts, Fields: topology.Table{"name": v.Name}}
+		o := topology.Object{Section: document.Vhosts, Fields: topology.Table{"name": v.Name}}
 		if _, isNamed := slices.BinarySearch(named, v.Name); !isNamed && !a.broker.Owned.Has(o) {
 			continue
 		}
@@ -198,7 +199,7 @@ func (a *application) readGlobal() error {
 	}
 	a.broker.Objects = slices.DeleteFunc(topology.FromExport(export, ""), func(o topology.Object) bool { return o.Home() != "" })
 	for _, o := range a.broker.Objects {
-		if o.Section == topology.Vhosts { // the node's setting is the default of a virtual host that has none
+		if o.Section == document.Vhosts { // the node's setting is the default of a virtual host that has none
 			o.Fields["default_queue_type"] = cmp.Or(a.c.s.broker.DefaultQueueType(o.Name()), policy.Classic.String())
 		}
 	}
@@ -237,7 +238,7 @@ func vhostObjects(view *meta.View, vhost string) ([]topology.Object, error) {
 			continue
 		}
 		fields := topology.Table{"vhost": vhost, "name": q.Name, "type": q.Kind, "durable": false, "auto_delete": true}
-		objects = append(objects, topology.Object{Section: topology.Queues, Fields: fields})
+		objects = append(objects, topology.Object{Section: document.Queues, Fields: fields})
 		for b := range view.BindingsTo(vhost, "queue", q.Name) {
 			objects = append(objects, bindingObject(b))
 		}
@@ -255,7 +256,7 @@ func bindingObject(b *meta.Binding) topology.Object {
 	if b.Key == meta.NullKey {
 		fields["routing_key"] = nil
 	}
-	return topology.Object{Section: topology.Bindings, Fields: fields}
+	return topology.Object{Section: document.Bindings, Fields: fields}
 }
 
 // checkRights fails unless the caller may change every object of the file, and every object that the name owns. The second
@@ -264,7 +265,7 @@ func bindingObject(b *meta.Binding) topology.Object {
 func (a *application) checkRights() error {
 	a.granted = map[string]bool{}
 	for _, o := range a.Objects {
-		if o.Section == topology.Permissions && o.Text("user") == a.c.user.Name && a.c.isAdministrator() {
+		if o.Section == document.Permissions && o.Text("user") == a.c.user.Name && a.c.isAdministrator() {
 			_, hasPermission := a.view.Permission(a.c.user.Name, o.Vhost()) // the change of that permission comes last
 			a.granted[o.Vhost()] = !hasPermission
 		}
@@ -296,14 +297,14 @@ func (a *application) mayChange(o topology.Object) error {
 		return errors.New("only an administrator may define that; take it out of the file")
 	}
 	_, vhostExists := a.view.Vhost(o.Home())
-	if !vhostExists || !slices.Contains([]string{topology.Queues, topology.Exchanges, topology.Bindings}, o.Section) {
+	if !vhostExists || !slices.Contains([]string{document.Queues, document.Exchanges, document.Bindings}, o.Section) {
 		return nil
 	}
 	agent, err := a.agent(o.Home())
 	if err != nil {
 		return err
 	}
-	if o.Section != topology.Bindings {
+	if o.Section != document.Bindings {
 		return agent.MayConfigure(strings.TrimSuffix(o.Section, "s"), o.Name())
 	}
 	return agent.MayBind(meta.Binding{

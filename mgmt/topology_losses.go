@@ -8,9 +8,9 @@ import (
 
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/definitions/topology"
-	"amqpd/internal/plumbing/terminal"
 	"amqpd/internal/policy"
 	"amqpd/mgmt/preview"
 )
@@ -150,22 +150,22 @@ func (t *planTrial) warnOfDeletions() {
 
 // contentsOf says what would go with a deleted object, or returns "" if the broker can prove that nothing would.
 func (t *planTrial) contentsOf(o topology.Object) string {
-	if o.Section == topology.Exchanges && o.Text("type") == "x-delayed-message" {
+	if o.Section == document.Exchanges && o.Text("type") == "x-delayed-message" {
 		return "any messages that wait in it"
 	}
 	q, exists := t.view.Queue(o.Vhost(), o.Name())
-	if o.Section != topology.Queues || !exists {
+	if o.Section != document.Queues || !exists {
 		return ""
 	}
 	n, known := t.counts(q)
-	messages := terminal.Counted(int64(heldBy(n)), "message")
+	messages := preview.Plural(heldBy(n), "message")
 	switch {
 	case !known:
 		return "all its messages, whose number is not known now"
 	case q.Kind == policy.Stream.String(): // the broker cannot delete a stream on the condition that it is empty
 		return messages + " and its stored offsets"
 	case n.Consumers > 0:
-		return messages + " and " + terminal.Counted(int64(n.Consumers), "consumer")
+		return messages + " and " + preview.Plural(n.Consumers, "consumer")
 	case heldBy(n) > 0:
 		return messages
 	}
@@ -178,7 +178,7 @@ func (t *planTrial) warnOfLastBindings(after *meta.View) {
 	const namedObjects = 5
 	cutOff := map[[2]string][]string{} // by virtual host and destination type
 	for _, s := range t.plan.Steps {
-		if s.Action != topology.Delete || s.Section != topology.Bindings {
+		if s.Action != topology.Delete || s.Section != document.Bindings {
 			continue
 		}
 		vhost, kind, name := s.Vhost(), s.Text("destination_type"), s.Text("destination")

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"amqpd/internal/broker"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/definitions/topology"
 	"amqpd/internal/policy"
@@ -36,13 +37,13 @@ func (t *planTrial) findOverrides(trial *broker.Trial) {
 // because the policies of those objects are for their owners to choose.
 func (t *planTrial) overridesIn(trial *broker.Trial, vhost string, inFile func(section, name string) bool) map[override][]string {
 	all := trial.After.Policies(vhost)
-	own := slices.DeleteFunc(slices.Clone(all), func(p policy.Policy) bool { return !inFile(topology.Policies, p.Name) })
+	own := slices.DeleteFunc(slices.Clone(all), func(p policy.Policy) bool { return !inFile(document.Policies, p.Name) })
 	if len(own) == 0 || len(own) == len(all) {
 		return nil
 	}
 	matcher, found := (&policy.Matcher{Generation: trial.Generation}).Renewed(own), map[override][]string{}
 	judge := func(section, name string, target policy.Target, applied *policy.Policy) {
-		if applied == nil || inFile(topology.Policies, applied.Name) {
+		if applied == nil || inFile(document.Policies, applied.Name) {
 			return
 		}
 		object := topology.Object{Section: section, Fields: topology.Table{"vhost": vhost, "name": name}}
@@ -54,12 +55,12 @@ func (t *planTrial) overridesIn(trial *broker.Trial, vhost string, inFile func(s
 	}
 	for q := range trial.After.Queues(vhost) {
 		_, after := trial.Queue(q)
-		judge(topology.Queues, q.DeclaredName(), after.Settings.Kind.Target(), after.Policy)
+		judge(document.Queues, q.DeclaredName(), after.Settings.Kind.Target(), after.Policy)
 	}
 	for x := range trial.After.Exchanges(vhost) {
 		if x.Name != "" { // the default exchange has no settings
 			_, after := trial.ExchangePolicy(x)
-			judge(topology.Exchanges, x.Name, policy.TargetExchange, after)
+			judge(document.Exchanges, x.Name, policy.TargetExchange, after)
 		}
 	}
 	return found

@@ -12,6 +12,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/definitions/topology"
 	"amqpd/internal/links/federation"
@@ -158,12 +159,12 @@ func (t *planTrial) translate() error {
 }
 
 func isPatch(s topology.Step) bool {
-	return s.Section == topology.Queues && s.Action == topology.Change
+	return s.Section == document.Queues && s.Action == topology.Change
 }
 
 // isDeclaration reports whether a step is tried as a part of an import.
 func isDeclaration(s topology.Step) bool {
-	return s.Action != topology.Delete && !isPatch(s) && s.Section != topology.Policies && s.Section != topology.Parameters
+	return s.Action != topology.Delete && !isPatch(s) && s.Section != document.Policies && s.Section != document.Parameters
 }
 
 // importCommands returns the commands that declare objects. Unlike an import, it refuses what would have no effect.
@@ -171,11 +172,11 @@ func (t *planTrial) importCommands(view *meta.View, objects []topology.Object) (
 	sources, file := map[string][]topology.Object{}, map[string][]topology.Table{}
 	defaultTypes := map[string]string{}
 	for _, o := range objects { // virtual hosts come first
-		if o.Section == topology.Vhosts {
+		if o.Section == document.Vhosts {
 			defaultTypes[o.Name()] = o.Text("default_queue_type")
 		}
 		sources[o.Section], file[o.Section] = append(sources[o.Section], o), append(file[o.Section], t.declarationOf(o, defaultTypes))
-		if o.Section == topology.Exchanges && !t.c.s.broker.KnownExchangeType(o.Text("type")) {
+		if o.Section == document.Exchanges && !t.c.s.broker.KnownExchangeType(o.Text("type")) {
 			return nil, o.Errorf("there is no exchange type %q", o.Text("type"))
 		}
 	}
@@ -197,7 +198,7 @@ func (t *planTrial) importCommands(view *meta.View, objects []topology.Object) (
 // declarationOf returns an object as an item of an import. A queue gets its default type here, because an import makes a classic
 // queue where the arguments do not suit that type, whereas a declaration fails. defaultTypes has those that the file sets.
 func (t *planTrial) declarationOf(o topology.Object, defaultTypes map[string]string) topology.Table {
-	if o.Section == topology.Queues && o.Text("type") == "" && o.Fields["durable"] == true && o.Fields["auto_delete"] == false {
+	if o.Section == document.Queues && o.Text("type") == "" && o.Fields["durable"] == true && o.Fields["auto_delete"] == false {
 		o.Fields = maps.Clone(o.Fields)
 		o.Fields["type"] = cmp.Or(defaultTypes[o.Vhost()], t.c.s.broker.DefaultQueueType(o.Vhost()))
 	}
@@ -211,7 +212,7 @@ func (t *planTrial) commandsOf(s topology.Step) ([]meta.Command, error) {
 		return t.deletion(s.Object), nil
 	case isPatch(s):
 		return t.patch(s)
-	case s.Section == topology.Policies:
+	case s.Section == document.Policies:
 		p, err := policy.DecodePolicy(s.Vhost(), s.Name(), s.Fields, false)
 		if err != nil {
 			return nil, err
@@ -264,14 +265,14 @@ func (t *planTrial) deletion(o topology.Object) []meta.Command {
 	vhost := o.Vhost()
 	switch {
 	case o.IsPolicy():
-		return []meta.Command{meta.DeletePolicy{Vhost: vhost, Name: o.Name(), Operator: o.Section == topology.Parameters}}
+		return []meta.Command{meta.DeletePolicy{Vhost: vhost, Name: o.Name(), Operator: o.Section == document.Parameters}}
 	case o.Text("component") == federation.ComponentUpstream, o.Text("component") == federation.ComponentSet:
 		return []meta.Command{meta.DeleteParameter{Vhost: vhost, Component: o.Text("component"), Name: o.Name()}}
-	case o.Section == topology.Queues:
+	case o.Section == document.Queues:
 		return []meta.Command{meta.DeleteQueue{Vhost: vhost, Name: o.Name()}}
-	case o.Section == topology.Exchanges:
+	case o.Section == document.Exchanges:
 		return []meta.Command{meta.DeleteExchange{Vhost: vhost, Name: o.Name()}}
-	case o.Section != topology.Bindings:
+	case o.Section != document.Bindings:
 		return nil
 	}
 	if t.bindings[vhost] == nil { // JSON does not say which of AMQP's types the arguments of the stored binding have

@@ -7,6 +7,7 @@ import (
 
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/topology"
 )
 
@@ -35,20 +36,20 @@ func (t *planTrial) checkingAgent(vhost string) (*broker.Agent, error) {
 }
 
 func (t *planTrial) rehearseDeclaration(r *broker.Rehearsal, after *meta.View, s topology.Step) error {
-	if s.Action != topology.Add || !slices.Contains([]string{topology.Queues, topology.Exchanges, topology.Bindings}, s.Section) {
+	if s.Action != topology.Add || !slices.Contains([]string{document.Queues, document.Exchanges, document.Bindings}, s.Section) {
 		return nil
 	}
 	agent, err := t.checkingAgent(s.Vhost())
 	if err != nil {
 		return err
 	}
-	if q, exists := after.Queue(s.Vhost(), s.Name()); exists && s.Section == topology.Queues {
+	if q, exists := after.Queue(s.Vhost(), s.Name()); exists && s.Section == document.Queues {
 		return r.DeclareQueue(agent, q)
 	}
-	if x, exists := after.Exchange(s.Vhost(), s.Name()); exists && s.Section == topology.Exchanges {
+	if x, exists := after.Exchange(s.Vhost(), s.Name()); exists && s.Section == document.Exchanges {
 		return r.DeclareExchange(agent, x)
 	}
-	if s.Section != topology.Bindings {
+	if s.Section != document.Bindings {
 		return errors.New("the broker would not create it")
 	}
 	if matchesNothing(after, s.Object) {
@@ -68,9 +69,9 @@ func (t *planTrial) rehearseDeclaration(r *broker.Rehearsal, after *meta.View, s
 func (t *planTrial) checkUnrestricted(s topology.Step) error {
 	c := t.c
 	switch {
-	case s.Section == topology.Users:
+	case s.Section == document.Users:
 		return c.checkUnprotected(s.Name())
-	case s.Section != topology.Parameters:
+	case s.Section != document.Parameters:
 		return nil
 	case s.IsPolicy() && c.s.restrictions.NoOperatorPolicyChanges && !c.isOperator:
 		return errors.New("the broker's settings do not allow changes of operator policies")
@@ -89,6 +90,6 @@ func (t *planTrial) checkUnrestricted(s topology.Step) error {
 // addsVhost reports whether the plan creates a virtual host, which gives the caller all permissions in it.
 func (t *planTrial) addsVhost(name string) bool {
 	return slices.ContainsFunc(t.plan.Steps, func(s topology.Step) bool {
-		return s.Action == topology.Add && s.Section == topology.Vhosts && s.Name() == name
+		return s.Action == topology.Add && s.Section == document.Vhosts && s.Name() == name
 	})
 }

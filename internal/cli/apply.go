@@ -80,7 +80,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if names := request.Vhosts(); len(names) == 1 {
 		c.vhost, scope = names[0], "virtual host "+names[0]
 	}
-	api := topology.API(c.do)
+	api := topologyAPI(c.do)
 	p, err := api.Plan(request)
 	if nodeclient.HasStatus(err, http.StatusBadRequest) {
 		return usageError("%s: %s", args[0], erlangBinary.ReplaceAllString(c.explain(err).Error(), "$1"))
@@ -112,7 +112,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 }
 
 // checkStillHarmless plans a request again after a question, because messages may have arrived while the question was open.
-func checkStillHarmless(c *call, api topology.API, request *topology.Request) error {
+func checkStillHarmless(c *call, api topologyAPI, request *topology.Request) error {
 	p, err := api.Plan(request)
 	if err != nil || !p.Discards {
 		return err

@@ -3,7 +3,6 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"amqpd/internal/definitions/topology"
 	"amqpd/internal/plumbing/terminal"
 )
 
@@ -20,7 +19,7 @@ For all definitions with their users, see "amqpd ctl export_definitions".`,
 }
 
 func export(c *call, _ []string) error {
-	x, err := topology.API(c.do).Export(c.vhost)
+	x, err := topologyAPI(c.do).Export(c.vhost)
 	if err != nil {
 		return err
 	}

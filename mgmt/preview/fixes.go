@@ -83,13 +83,13 @@ func (p *Preview) isImprovedBy(fixed *Preview, kind string) bool {
 func (p *Preview) sideEffects(fixed *Preview, kind string) (text string) {
 	was, is := &p.Queues.ByEffect, &fixed.Queues.ByEffect
 	if more := is[GainsReplicas] - was[GainsReplicas]; more > 0 && kind == KeepMirroring {
-		text += fmt.Sprintf(" %s will get more replicas too.", plural(more, "other queue"))
+		text += fmt.Sprintf(" %s will get more replicas too.", Plural(more, "other queue"))
 	}
 	if more := is[NotGoverned] - was[NotGoverned]; more > 0 {
-		text += fmt.Sprintf(" %s of another type will then ignore the whole policy.", plural(more, "queue"))
+		text += fmt.Sprintf(" %s of another type will then ignore the whole policy.", Plural(more, "queue"))
 	}
 	if is[LosesReplicas] > 0 {
-		text += fmt.Sprintf(" %s will %slose replicas.", plural(is[LosesReplicas], "queue"), either(was[LosesReplicas] > 0, "still ", "then "))
+		text += fmt.Sprintf(" %s will %slose replicas.", Plural(is[LosesReplicas], "queue"), either(was[LosesReplicas] > 0, "still ", "then "))
 	}
 	return text
 }
@@ -152,9 +152,9 @@ func (p *Preview) addMirroring(draft *policy.Policy, try Try) (fixes []Fix) {
 			continue
 		}
 		text := fmt.Sprintf("Only one policy applies to a queue. To mirror %s and keep the settings of %s, add the mirroring to that policy (%s).",
-			plural(wanted[rival.Name], "queue"), quoted(rival.Name), keys)
+			Plural(wanted[rival.Name], "queue"), quoted(rival.Name), keys)
 		if others := fixed.Queues.Governed - wanted[rival.Name]; others > 0 {
-			text += fmt.Sprintf(" It also applies to %s.", plural(others, "other queue"))
+			text += fmt.Sprintf(" It also applies to %s.", Plural(others, "other queue"))
 		}
 		fix := Fix{Kind: AddMirroring, Action: "Add mirroring to " + quoted(rival.Name), Text: text, Policy: merged}
 		if draft.Outranks(rival) {

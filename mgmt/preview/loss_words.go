@@ -26,11 +26,11 @@ func (l *loss) sentence(g *group) string {
 		text = l.excess(g) + fmt.Sprintf(", because %s will be %s", l.Key, count(l.Limit))
 	case importplan.KeyWaitingLetters:
 		text = fmt.Sprintf("%s %s that %s still waiting for delivery", either(l.effect == DropsMessages, "will at once discard", "may discard"),
-			plural(g.messages, "dead letter"), either(g.messages == 1, "is", "are"))
+			Plural(g.messages, "dead letter"), either(g.messages == 1, "is", "are"))
 	case "expires":
 		text = fmt.Sprintf("will be deleted with %s messages once %s unused for %v", its, either(one, "it is", "they are"), millis(l.Limit))
 	case "delivery-limit":
-		text = fmt.Sprintf("will give up on messages that are requeued more than %s", plural(l.Limit, "time"))
+		text = fmt.Sprintf("will give up on messages that are requeued more than %s", Plural(l.Limit, "time"))
 	case "max-age":
 		text = fmt.Sprintf("may drop messages that are older than %v", millis(l.Limit))
 	case "overflow":
@@ -59,11 +59,11 @@ func (l *loss) excess(g *group) string {
 	oldest, inAll := either(one, "its", "their")+" oldest messages", either(one, "", " in all")
 	switch {
 	case l.effect == DropsMessages && g.messages > 0:
-		return fmt.Sprintf("will %s %s%s at once", verb(l.Fate), plural(g.messages, "message"), inAll)
+		return fmt.Sprintf("will %s %s%s at once", verb(l.Fate), Plural(g.messages, "message"), inAll)
 	case l.effect == DropsMessages:
 		return fmt.Sprintf("will %s %s at once", verb(l.Fate), oldest)
 	case g.messages > 0:
-		return fmt.Sprintf("may later %s up to %s%s, when unacknowledged messages return or delayed messages become due", verb(l.Fate), plural(g.messages, "message"), inAll)
+		return fmt.Sprintf("may later %s up to %s%s, when unacknowledged messages return or delayed messages become due", verb(l.Fate), Plural(g.messages, "message"), inAll)
 	}
 	return fmt.Sprintf("may %s %s", verb(l.Fate), oldest)
 }

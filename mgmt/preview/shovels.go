@@ -52,7 +52,7 @@ func (l *loss) backlogSentence(g *group) string {
 	if l.unknown {
 		return fmt.Sprintf("The messages that wait for the shovel %s will be deleted with it. Their number is not known now.", quoted(l.shovel))
 	}
-	return fmt.Sprintf("The shovel %s has not yet moved %s, which will be deleted with it.", quoted(l.shovel), plural(g.messages, "message"))
+	return fmt.Sprintf("The shovel %s has not yet moved %s, which will be deleted with it.", quoted(l.shovel), Plural(g.messages, "message"))
 }
 
 // endedBacklogs returns warnings about the shovels that stop or restart, and thereby lose an exclusive queue. That queue has

@@ -44,7 +44,7 @@ func (p *Preview) skippedBindingNotes() (notes []Note) {
 		for _, k := range keys[maxSentences:] {
 			rest += len(bindings[k])
 		}
-		notes = append(notes, Note{Reason: Skipped, Count: rest, Text: "The import also skips " + plural(rest, "other binding") + "."})
+		notes = append(notes, Note{Reason: Skipped, Count: rest, Text: "The import also skips " + Plural(rest, "other binding") + "."})
 	}
 	return notes
 }

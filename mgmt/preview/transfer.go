@@ -66,7 +66,7 @@ func (t *Transfer) explainCounts(c *Change, source *meta.Queue, action broker.Tr
 	}
 	if plan.Failing > 0 {
 		t.Notes = append(t.Notes, fmt.Sprintf("%s cannot be %s, and will stay in %s. The first stays because %s.",
-			plural(plan.Failing, "message"), done, quoted(source.Name), plan.Reason))
+			Plural(plan.Failing, "message"), done, quoted(source.Name), plan.Reason))
 	}
 	if plan.GivesUp {
 		t.Notes = append(t.Notes, "So many messages in a row will fail that the "+noun+" will end early. Use a filter that leaves those messages out.")
@@ -76,9 +76,9 @@ func (t *Transfer) explainCounts(c *Change, source *meta.Queue, action broker.Tr
 		t.Notes = append(t.Notes, fmt.Sprintf("A %s skips unacknowledged messages, of which %s has %s.", noun, quoted(source.Name), count(holds.Unacked)))
 	}
 	if plan.Unexamined > 0 && action == broker.TransferDelete {
-		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may match.", plural(plan.Unexamined, "message")))
+		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may match.", Plural(plan.Unexamined, "message")))
 	} else if plan.Unexamined > 0 {
-		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may be transferred, and to other queues.", plural(plan.Unexamined, "message")))
+		t.Notes = append(t.Notes, fmt.Sprintf("There was no time to examine the last %s, so more may be transferred, and to other queues.", Plural(plan.Unexamined, "message")))
 	}
 }
 
@@ -143,14 +143,14 @@ func lackOfRoom(queue string, r importplan.Risk) string {
 		unit = "byte"
 	}
 	return fmt.Sprintf("The queue %s holds at most %s. When it is full, the transfer waits for room, and the other messages stay where they are.",
-		quoted(queue), plural(r.Limit, unit))
+		quoted(queue), Plural(r.Limit, unit))
 }
 
 // arrivalLoss is the predicate for a queue that may lose the messages of a transfer.
 func arrivalLoss(r importplan.Risk) string {
 	switch r.Key {
 	case "max-length-bytes": // of a stream
-		return fmt.Sprintf("holds at most %s, so it would %s its oldest messages", plural(r.Limit, "byte"), verb(r.Fate))
+		return fmt.Sprintf("holds at most %s, so it would %s its oldest messages", Plural(r.Limit, "byte"), verb(r.Fate))
 	case "message-ttl":
 		return fmt.Sprintf("will %s the messages that are not consumed within %s", verb(r.Fate), millis(r.Limit))
 	case "max-age":
@@ -158,7 +158,7 @@ func arrivalLoss(r importplan.Risk) string {
 	case "expires":
 		return "will be deleted with all its messages once it is unused for " + millis(r.Limit)
 	case "delivery-limit":
-		return fmt.Sprintf("will %s the messages that are requeued more than %s", verb(r.Fate), plural(r.Limit, "time"))
+		return fmt.Sprintf("will %s the messages that are requeued more than %s", verb(r.Fate), Plural(r.Limit, "time"))
 	case "dead-letter-exchange":
 		return "has no dead-letter exchange, so it will drop messages that are rejected or expire"
 	case "dead-letter-strategy":

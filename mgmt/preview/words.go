@@ -187,7 +187,7 @@ func WhyIgnored(p *policy.Policy, kind policy.Kind, generation int) string {
 func millis(ms int64) string {
 	const day = 24 * 60 * 60 * 1000
 	if ms >= day && (ms%day == 0 || ms > 1000*day) { // a time.Duration has no days, and can overflow
-		return plural(ms/day, "day")
+		return Plural(ms/day, "day")
 	}
 	text := (time.Duration(ms) * time.Millisecond).String()
 	return strings.Replace(strings.Replace(text, "m0s", "m", 1), "h0m", "h", 1)
@@ -202,7 +202,8 @@ func count[N int | int64](n N) string {
 	return digits
 }
 
-func plural[N int | int64](n N, noun string) string {
+// Plural writes a number with its noun, as in "1,000 messages".
+func Plural[N int | int64](n N, noun string) string {
 	return count(n) + " " + noun + either(n == 1, "", "s")
 }
 

@@ -14,29 +14,6 @@ import (
 // object is a JSON object.
 type object = map[string]any
 
-// SectionItems returns the items of a section of definitions.
-func SectionItems(definitions object, section string) (items []map[string]any) {
-	list, _ := definitions[section].([]any)
-	for _, item := range list {
-		fields, valid := item.(map[string]any)
-		if valid {
-			items = append(items, fields)
-		}
-	}
-	return items
-}
-
-// EditSection removes the items of a section for which keep returns false. keep may modify an item.
-func EditSection(definitions object, section string, keep func(item map[string]any) bool) {
-	items, valid := definitions[section].([]any)
-	if valid {
-		definitions[section] = slices.DeleteFunc(items, func(item any) bool {
-			fields, ok := item.(map[string]any)
-			return ok && !keep(fields)
-		})
-	}
-}
-
 // Text returns the string or number in a field of an item, or "" if the field is missing.
 func Text(field any) string {
 	if field == nil {

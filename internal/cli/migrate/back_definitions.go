@@ -11,6 +11,7 @@ import (
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/policy"
 	"amqpd/internal/rabbitmq/generation"
@@ -82,11 +83,11 @@ func (m *migration) reduceDefinitions(ctx context.Context, definitions object) e
 			m.warn("the target has no listener for the clients of %s; enable its plugin rabbitmq_%[1]s", protocol)
 		}
 	}
-	importer.EditSection(definitions, "global_parameters", func(item map[string]any) bool {
+	document.Edit(definitions, "global_parameters", func(item map[string]any) bool {
 		name := importer.Text(item["name"])
 		return name != meta.ClusterName && name != meta.ClusterTags && !strings.HasPrefix(name, "internal_")
 	})
-	importer.EditSection(definitions, "parameters", func(item map[string]any) bool {
+	document.Edit(definitions, "parameters", func(item map[string]any) bool {
 		plugin := pluginOf[importer.Text(item["component"])]
 		if plugin != "" && len(there.plugins) == 0 { // the import names the link if the target refuses it
 			m.warn("%s '%s' in vhost '%s' needs the plugin %s, and the target does not report its plugins", item["component"], item["name"], item["vhost"], plugin)
@@ -119,10 +120,10 @@ func (m *migration) reduceLimits(definitions object) {
 		}
 		return len(limits)
 	}
-	for _, user := range importer.SectionItems(definitions, "users") {
+	for _, user := range document.Items(definitions, "users") {
 		reduce(fmt.Sprintf("user '%s'", user["name"]), user["limits"])
 	}
-	importer.EditSection(definitions, "parameters", func(item map[string]any) bool {
+	document.Edit(definitions, "parameters", func(item map[string]any) bool {
 		return item["component"] != meta.ComponentVhostLimits || reduce(fmt.Sprintf("vhost '%s'", item["vhost"]), item["value"]) > 0
 	})
 }
@@ -131,7 +132,7 @@ func (m *migration) reduceLimits(definitions object) {
 func (m *migration) reduceUsers(definitions, present object) {
 	own := m.urlUsers()
 	users := usersByName(present)
-	importer.EditSection(definitions, "users", func(user map[string]any) bool {
+	document.Edit(definitions, "users", func(user map[string]any) bool {
 		name := importer.Text(user["name"])
 		existing := users[name]
 		switch {
@@ -150,13 +151,13 @@ func (m *migration) reduceUsers(definitions, present object) {
 		return true
 	})
 	for _, section := range []string{"permissions", "topic_permissions"} {
-		importer.EditSection(definitions, section, func(item map[string]any) bool {
+		document.Edit(definitions, section, func(item map[string]any) bool {
 			name := importer.Text(item["user"])
 			if !slices.Contains(own, name) {
 				return true
 			}
 			has := func(other map[string]any) bool { return other["user"] == name && other["vhost"] == item["vhost"] }
-			return users[name] != nil && !slices.ContainsFunc(importer.SectionItems(present, section), has)
+			return users[name] != nil && !slices.ContainsFunc(document.Items(present, section), has)
 		})
 	}
 }
@@ -168,7 +169,7 @@ func (m *migration) reduceExchanges(definitions object, there *abilities) {
 		known[kind.Name] = true
 	}
 	left := map[queueKey]bool{}
-	importer.EditSection(definitions, "exchanges", func(item map[string]any) bool {
+	document.Edit(definitions, "exchanges", func(item map[string]any) bool {
 		arguments, _ := item["arguments"].(map[string]any)
 		kind := item["type"]
 		if known[kind] && kind == "x-delayed-message" {
@@ -181,7 +182,7 @@ func (m *migration) reduceExchanges(definitions object, there *abilities) {
 		}
 		return known[kind]
 	})
-	importer.EditSection(definitions, "bindings", func(item map[string]any) bool {
+	document.Edit(definitions, "bindings", func(item map[string]any) bool {
 		return !left[itemKey(item, "source")] && (item["destination_type"] != "exchange" || !left[itemKey(item, "destination")])
 	})
 }
@@ -191,7 +192,7 @@ func (m *migration) reduceExchanges(definitions object, there *abilities) {
 func (m *migration) reduceArguments(definitions object, targetGeneration int) {
 	type finding struct{ vhost, text string }
 	queues := map[finding][]string{}
-	for _, item := range importer.SectionItems(definitions, "queues") {
+	for _, item := range document.Items(definitions, "queues") {
 		arguments, _ := item["arguments"].(map[string]any)
 		note := func(text string) {
 			f := finding{fmt.Sprint(item["vhost"]), text}

@@ -15,6 +15,7 @@ import (
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -92,7 +93,7 @@ func (p *policyProbe) refusedKeys(ctx context.Context, kind string, definition m
 
 // reducePolicies reduces the policies and operator policies in definitions. present has the target's definitions.
 func (m *migration) reducePolicies(ctx context.Context, definitions, present object, targetGeneration int) (err error) {
-	vhosts := importer.SectionItems(present, "vhosts")
+	vhosts := document.Items(present, "vhosts")
 	if len(vhosts) == 0 {
 		return errors.New("it has no virtual host in which to check policies; add one")
 	}
@@ -103,8 +104,8 @@ func (m *migration) reducePolicies(ctx context.Context, definitions, present obj
 		}
 		return keep
 	}
-	importer.EditSection(definitions, "policies", func(item map[string]any) bool { return reduce(policyKinds[0], item, item) })
-	importer.EditSection(definitions, "parameters", func(item map[string]any) bool {
+	document.Edit(definitions, "policies", func(item map[string]any) bool { return reduce(policyKinds[0], item, item) })
+	document.Edit(definitions, "parameters", func(item map[string]any) bool {
 		body, _ := item["value"].(map[string]any)
 		switch {
 		case item["component"] != meta.ComponentOperatorPolicy:

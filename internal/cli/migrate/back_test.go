@@ -14,6 +14,7 @@ import (
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/operation"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 )
 
@@ -73,7 +74,7 @@ func TestReducePolicies(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := importer.SectionItems(definitions, "policies")[0]
+		p := document.Items(definitions, "policies")[0]
 		got, named := fmt.Sprint(p["apply-to"], " ", p["definition"]), strings.Contains(out.String(), "policy 'p'")
 		if got != c.want || named != (fmt.Sprint(definitions) != before) {
 			t.Errorf("%s %s has become %s, want %s; the command says %q", c.applyTo, c.definition, got, c.want, out)

@@ -10,6 +10,7 @@ import (
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/migrate/mover"
 	"amqpd/internal/cli/operation"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 )
 
@@ -26,7 +27,7 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 		return nil, err
 	}
 	kept := map[queueKey]bool{}
-	importer.EditSection(definitions, "queues", func(item map[string]any) bool {
+	document.Edit(definitions, "queues", func(item map[string]any) bool {
 		key := itemKey(item, "name")
 		if q := m.from.queues[key]; q != nil {
 			kind, known := q.kind()
@@ -40,10 +41,10 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 		kept[key] = !isCheckpoint(key.name)
 		return kept[key]
 	})
-	importer.EditSection(definitions, "bindings", func(item map[string]any) bool {
+	document.Edit(definitions, "bindings", func(item map[string]any) bool {
 		return !isCheckpoint(importer.Text(item["source"])) && (item["destination_type"] != "queue" || kept[itemKey(item, "destination")])
 	})
-	importer.EditSection(definitions, "exchanges", func(item map[string]any) bool { return !isCheckpoint(importer.Text(item["name"])) })
+	document.Edit(definitions, "exchanges", func(item map[string]any) bool { return !isCheckpoint(importer.Text(item["name"])) })
 	removeMover(definitions)
 	return definitions, describeVhosts(ctx, m.source, definitions)
 }
@@ -51,7 +52,7 @@ func (m *migration) exportDefinitions(ctx context.Context) (object, error) {
 // removeMover removes the user and the policies that an interrupted run has left.
 func removeMover(definitions object) {
 	for section, field := range map[string]string{"users": "name", "permissions": "user", "policies": "name", "parameters": "name"} {
-		importer.EditSection(definitions, section, func(item map[string]any) bool { return item[field] != moverName })
+		document.Edit(definitions, section, func(item map[string]any) bool { return item[field] != moverName })
 	}
 }
 
@@ -65,7 +66,7 @@ func describeVhosts(ctx context.Context, n *nodeclient.Client, definitions objec
 		maps.DeleteFunc(v, func(_ string, value any) bool { return value == nil || value == "undefined" })
 		details[v["name"]] = v
 	}
-	for _, vhost := range importer.SectionItems(definitions, "vhosts") {
+	for _, vhost := range document.Items(definitions, "vhosts") {
 		maps.Copy(vhost, details[vhost["name"]])
 		metadata, _ := vhost["metadata"].(map[string]any)
 		if metadata != nil && vhost["default_queue_type"] != nil {

@@ -9,8 +9,8 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/api/nodeclient"
-	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/migrate/mover"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -28,7 +28,7 @@ func (m *migration) warnOfLocked(item map[string]any, present object) {
 	same := func(other map[string]any) bool {
 		return other["component"] == item["component"] && itemKey(other, "name") == itemKey(item, "name") && reflect.DeepEqual(other["value"], item["value"])
 	}
-	if !slices.ContainsFunc(importer.SectionItems(present, "parameters"), same) {
+	if !slices.ContainsFunc(document.Items(present, "parameters"), same) {
 		m.warn("operator policy '%s' in vhost '%s' is left out, because the target refuses changes of operator policies", item["name"], item["vhost"])
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"amqpd/internal/auth"
 	"amqpd/internal/cli/importer"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 )
 
@@ -46,7 +47,7 @@ func (m *migration) checkLogins(ctx context.Context, definitions object) error {
 func (m *migration) omitDefaultPasswords(definitions, present object) {
 	existing := usersByName(present)
 	var absent []string
-	importer.EditSection(definitions, "users", func(user map[string]any) bool {
+	document.Edit(definitions, "users", func(user map[string]any) bool {
 		name := importer.Text(user["name"])
 		switch {
 		case m.back && slices.Contains(m.urlUsers(), name): // reduceUsers leaves it out
@@ -63,7 +64,7 @@ func (m *migration) omitDefaultPasswords(definitions, present object) {
 		return false
 	})
 	for _, section := range []string{"permissions", "topic_permissions"} {
-		importer.EditSection(definitions, section, func(item map[string]any) bool { return !slices.Contains(absent, importer.Text(item["user"])) })
+		document.Edit(definitions, section, func(item map[string]any) bool { return !slices.Contains(absent, importer.Text(item["user"])) })
 	}
 }
 
@@ -79,7 +80,7 @@ func hasDefaultPassword(user map[string]any) bool {
 
 func usersByName(definitions object) map[string]map[string]any {
 	users := map[string]map[string]any{}
-	for _, user := range importer.SectionItems(definitions, "users") {
+	for _, user := range document.Items(definitions, "users") {
 		users[importer.Text(user["name"])] = user
 	}
 	return users

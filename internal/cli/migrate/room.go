@@ -16,6 +16,7 @@ import (
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/migrate/mover"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/policy"
 )
@@ -185,7 +186,7 @@ func (m *migration) checkDestinations(ctx context.Context, key queueKey, r *rout
 
 // addQueueLimits notes the max-queues of the virtual hosts in definitions.
 func (v *inventory) addQueueLimits(definitions object) {
-	for _, item := range importer.SectionItems(definitions, "parameters") {
+	for _, item := range document.Items(definitions, "parameters") {
 		limits, _ := item["value"].(map[string]any)
 		limit, err := strconv.ParseInt(importer.Text(limits[meta.MaxQueues]), 10, 64)
 		if item["component"] == meta.ComponentVhostLimits && err == nil {

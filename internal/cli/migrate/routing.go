@@ -9,6 +9,7 @@ import (
 	"amqpd/exchange"
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/cli/importer"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/policy"
 )
@@ -68,7 +69,7 @@ func (v *inventory) readRouting(ctx context.Context, n *nodeclient.Client) error
 
 // addRouting adds the exchanges and bindings in definitions. As in an import, an existing exchange stays as it is.
 func (v *inventory) addRouting(definitions object) {
-	for _, item := range importer.SectionItems(definitions, "exchanges") {
+	for _, item := range document.Items(definitions, "exchanges") {
 		key := itemKey(item, "name")
 		if v.exchanges[key] != nil {
 			continue
@@ -80,7 +81,7 @@ func (v *inventory) addRouting(definitions object) {
 		}
 		v.exchanges[key] = x
 	}
-	for _, item := range importer.SectionItems(definitions, "bindings") {
+	for _, item := range document.Items(definitions, "bindings") {
 		b := definedBinding{
 			source: itemKey(item, "source"), destination: importer.Text(item["destination"]),
 			toExchange: item["destination_type"] == "exchange", key: importer.Text(item["routing_key"]),

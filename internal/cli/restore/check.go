@@ -18,6 +18,7 @@ import (
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/operation"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/plumbing/terminal"
 	"amqpd/internal/policy"
@@ -127,7 +128,7 @@ func (x *restoration) check(target *importplan.Target, archived object) error {
 // The archive's limits are left out: they are imported last, and so must not count against its queues.
 func (x *restoration) tryDefinitions() error {
 	tried := maps.Clone(x.plan.Definitions)
-	parameters := append([]map[string]any{}, importer.SectionItems(tried, "parameters")...) // not nil, which would be null in JSON
+	parameters := append([]map[string]any{}, document.Items(tried, "parameters")...) // not nil, which would be null in JSON
 	tried["parameters"] = slices.DeleteFunc(parameters, func(p map[string]any) bool { return p["component"] == "vhost-limits" })
 	all, _ := json.Marshal(tried) // what was decoded can be encoded
 	return x.sendDefinitions(x.Ctx, trialRoute, all)
@@ -161,12 +162,12 @@ func (x *restoration) exclusiveObstacles() (obstacles []string) {
 // user from an outside backend are not known.
 func (x *restoration) permissionObstacles(target *importplan.Target) (obstacles []string) {
 	user := x.Node.Base.User.Username()
-	if !x.Replace || !slices.ContainsFunc(importer.SectionItems(target.Definitions, "users"), func(u map[string]any) bool { return u["name"] == user }) {
+	if !x.Replace || !slices.ContainsFunc(document.Items(target.Definitions, "users"), func(u map[string]any) bool { return u["name"] == user }) {
 		return nil
 	}
 	type right struct{ vhost, access string }
 	patterns := map[right]*policy.Pattern{}
-	for _, p := range slices.Concat(importer.SectionItems(target.Definitions, "permissions"), importer.SectionItems(x.plan.Definitions, "permissions")) {
+	for _, p := range slices.Concat(document.Items(target.Definitions, "permissions"), document.Items(x.plan.Definitions, "permissions")) {
 		if p["user"] != user {
 			continue
 		}
@@ -211,7 +212,7 @@ func (x *restoration) limitObstacles(target *importplan.Target, archived object)
 		redeclares[key.vhost] = true
 		delete(remaining, key)
 	}
-	for _, q := range importer.SectionItems(archived, "queues") {
+	for _, q := range document.Items(archived, "queues") {
 		remaining[queueKey{importer.Text(q["vhost"]), importer.Text(q["name"])}] = true
 	}
 	for s := range x.existing {
@@ -221,7 +222,7 @@ func (x *restoration) limitObstacles(target *importplan.Target, archived object)
 	for key := range remaining {
 		counts[key.vhost]++
 	}
-	for _, p := range importer.SectionItems(target.Definitions, "parameters") {
+	for _, p := range document.Items(target.Definitions, "parameters") {
 		vhost := importer.Text(p["vhost"])
 		limits, _ := p["value"].(map[string]any)
 		number, _ := limits[meta.MaxQueues].(json.Number)
@@ -239,7 +240,7 @@ func (x *restoration) limitObstacles(target *importplan.Target, archived object)
 func (x *restoration) undecidedObstacles(target *importplan.Target, archived object) (obstacles []string, err error) {
 	const argument = "x-prepared-messages"
 	had, lost := map[importplan.Name]bool{}, map[importplan.Name]bool{}
-	for _, definition := range importer.SectionItems(archived, "queues") {
+	for _, definition := range document.Items(archived, "queues") {
 		q := importplan.QueueOf(definition)
 		had[q.Name] = q.Arguments[argument] == true
 	}

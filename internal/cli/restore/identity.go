@@ -5,12 +5,13 @@ import (
 
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 )
 
 // globalValue returns the text of a global parameter in definitions, or "".
 func globalValue(definitions object, name string) string {
-	for _, p := range importer.SectionItems(definitions, "global_parameters") {
+	for _, p := range document.Items(definitions, "global_parameters") {
 		if p["name"] == name {
 			return importer.Text(p["value"])
 		}
@@ -41,7 +42,7 @@ func (x *restoration) keepIdentity(definitions object, target *importplan.Target
 	if name != "" && name != x.Node.ClusterName(x.Ctx) {
 		x.Banner("  keep    the name of the cluster; --overwrite renames it to '%s'", name)
 	}
-	importer.EditSection(definitions, "global_parameters", func(p map[string]any) bool {
+	document.Edit(definitions, "global_parameters", func(p map[string]any) bool {
 		return p["name"] != meta.ClusterName && p["name"] != meta.InternalClusterID
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/operation"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/plumbing/terminal"
 )
@@ -48,7 +49,7 @@ func (x *restoration) planDefinitions(definitions object) error {
 		return err
 	}
 	x.isOwnPast, x.targetVhosts = x.wroteArchive(target), map[string]bool{}
-	for _, v := range importer.SectionItems(target.Definitions, "vhosts") {
+	for _, v := range document.Items(target.Definitions, "vhosts") {
 		x.targetVhosts[importer.Text(v["name"])] = true
 	}
 	if x.restoresDefinitions() {
@@ -105,7 +106,7 @@ func (x *restoration) planDefinitions(definitions object) error {
 // completeVhosts adds the empty fields that an export leaves out, so that the import resets them. It lifts no protection
 // from deletion.
 func completeVhosts(definitions object) {
-	for _, vhost := range importer.SectionItems(definitions, "vhosts") {
+	for _, vhost := range document.Items(definitions, "vhosts") {
 		for field, empty := range (object{"description": "", "tags": []any{}, "default_queue_type": ""}) {
 			if vhost[field] == nil {
 				vhost[field] = empty

@@ -10,6 +10,7 @@ import (
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/operation"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 	"amqpd/internal/plumbing/spelling"
 )
@@ -20,7 +21,7 @@ import (
 // checkWanted fails unless the archive has every queue that --queue names.
 func (x *restoration) checkWanted(definitions object) error {
 	vhostsOf := map[string][]string{}
-	for _, q := range importer.SectionItems(definitions, "queues") {
+	for _, q := range document.Items(definitions, "queues") {
 		name := importer.Text(q["name"])
 		vhostsOf[name] = append(vhostsOf[name], importer.Text(q["vhost"]))
 	}
@@ -64,7 +65,7 @@ func (x *restoration) hintFor(name string, vhostsOf map[string][]string) string 
 // wantedDefinitions returns the chosen queues of the archive's definitions, with the bindings that the target can take. The
 // bindings whose exchange is gone are noted in x.unbound.
 func (x *restoration) wantedDefinitions(archived object, target *importplan.Target) (object, error) {
-	if !slices.ContainsFunc(importer.SectionItems(target.Definitions, "vhosts"), func(v map[string]any) bool { return v["name"] == x.queueVhost() }) {
+	if !slices.ContainsFunc(document.Items(target.Definitions, "vhosts"), func(v map[string]any) bool { return v["name"] == x.queueVhost() }) {
 		return nil, operation.Fail(operation.ExitData, "the node has no vhost '%s', and --queue restores only queues and their bindings. "+
 			"Create the vhost first, with 'amqpd ctl add_vhost'. Nothing was changed.", x.queueVhost())
 	}
@@ -77,12 +78,12 @@ func (x *restoration) wantedDefinitions(archived object, target *importplan.Targ
 		exchanges[exchange.Name] = true
 	}
 	queues, bindings := []any{}, []any{}
-	for _, q := range importer.SectionItems(archived, "queues") {
+	for _, q := range document.Items(archived, "queues") {
 		if x.isWanted(importer.Text(q["vhost"]), importer.Text(q["name"])) {
 			queues = append(queues, q)
 		}
 	}
-	for _, b := range importer.SectionItems(archived, "bindings") {
+	for _, b := range document.Items(archived, "bindings") {
 		switch {
 		case b["destination_type"] != "queue" || !x.isWanted(importer.Text(b["vhost"]), importer.Text(b["destination"])):
 		case exchanges[importer.Text(b["source"])]:

@@ -9,6 +9,7 @@ import (
 	"amqpd/internal/cli/importer"
 	"amqpd/internal/cli/operation"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/importplan"
 )
 
@@ -70,7 +71,7 @@ func (x *restoration) chooseDefinitions(archived []byte) (object, error) {
 		return all, nil
 	}
 	var vhosts []string
-	for _, v := range importer.SectionItems(all, "vhosts") {
+	for _, v := range document.Items(all, "vhosts") {
 		vhosts = append(vhosts, importer.Text(v["name"]))
 	}
 	if x.Vhost == "" {
@@ -94,11 +95,11 @@ func (x *restoration) chooseDefinitions(archived []byte) (object, error) {
 // Users belong to the whole cluster, so such a restore neither creates nor changes any.
 func (x *restoration) leaveOutUnknownUsers(definitions object, target *importplan.Target) {
 	known := map[any]bool{}
-	for _, user := range importer.SectionItems(target.Definitions, "users") {
+	for _, user := range document.Items(target.Definitions, "users") {
 		known[user["name"]] = true
 	}
 	for _, section := range []string{"permissions", "topic_permissions"} {
-		importer.EditSection(definitions, section, func(permission map[string]any) bool {
+		document.Edit(definitions, section, func(permission map[string]any) bool {
 			user := importer.Text(permission["user"])
 			if !known[user] && !slices.Contains(x.unknownUsers, user) {
 				x.unknownUsers = append(x.unknownUsers, user)

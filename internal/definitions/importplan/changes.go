@@ -15,7 +15,7 @@ type Change struct {
 func (p *Plan) Changes() (list []Change) {
 	for _, s := range p.steps {
 		if s.action == add || s.action == update {
-			list = append(list, Change{s.String(), Definitions{s.name: []any{s.item}}, s})
+			list = append(list, Change{s.String(), Definitions{s.Name: []any{s.item}}, s})
 		}
 	}
 	return list

@@ -3,14 +3,16 @@ package importplan
 import (
 	"slices"
 	"strings"
+
+	"amqpd/internal/definitions/document"
 )
 
 // isLogin reports whether an object gives access. A topic permission only restricts access.
-func (o object) isLogin() bool { return o.name == users || o.name == permissions }
+func (o object) isLogin() bool { return o.Name == document.Users || o.Name == document.Permissions }
 
 // describeLogin is String with the tags of a user.
 func (o object) describeLogin() string {
-	list := tags(o.item["tags"])
+	list := document.Tags(o.item["tags"])
 	if len(list) == 0 {
 		return o.String()
 	}
@@ -41,13 +43,13 @@ func (p *Plan) AddedLogins(last Record) (lines []string) {
 // the records, so an import has had them. A user stands for its permissions.
 func SurplusLogins(source, target Definitions, records ...Record) (deleted, others []string) {
 	onSource := map[string]bool{}
-	for _, o := range objects(Definitions{users: source[users], permissions: source[permissions]}) {
+	for _, o := range objects(Definitions{document.Users: source[document.Users], document.Permissions: source[document.Permissions]}) {
 		onSource[o.id] = true
 	}
-	for _, o := range objects(Definitions{users: target[users], permissions: target[permissions]}) {
+	for _, o := range objects(Definitions{document.Users: target[document.Users], document.Permissions: target[document.Permissions]}) {
 		switch {
 		case onSource[o.id]:
-		case o.name == permissions && !onSource[idOf(users, o.item["user"])]:
+		case o.Name == document.Permissions && !onSource[idOf(document.Users, o.item["user"])]:
 		case slices.ContainsFunc(records, func(r Record) bool { return r.has(o) }):
 			deleted = append(deleted, o.describeLogin())
 		default:

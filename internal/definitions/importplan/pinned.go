@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"amqpd/internal/definitions/document"
 )
 
 // Unpin changes the policies in incoming whose ha-mode names nodes that the target lacks, so that they ask for the same
@@ -17,14 +19,14 @@ func Unpin(incoming Definitions, target *Target) (notes []string) {
 		list, _ := r.Definition["ha-params"].([]any)
 		var named []string
 		for _, node := range list {
-			if !slices.Contains(named, text(node)) {
-				named = append(named, text(node))
+			if !slices.Contains(named, document.Text(node)) {
+				named = append(named, document.Text(node))
 			}
 		}
 		if countIn(target.Nodes, named) >= min(len(named), len(target.Nodes)) {
 			continue
 		}
-		definition := table(r.body["definition"])
+		definition := document.TableOf(r.body["definition"])
 		definition["ha-mode"], definition["ha-params"] = "exactly", json.Number(strconv.Itoa(len(named)))
 		notes = append(notes, fmt.Sprintf("%s gets ha-mode exactly %d, because the target does not have the nodes %q", r, len(named), named))
 	}

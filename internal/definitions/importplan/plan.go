@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -116,20 +117,20 @@ func Make(target *Target, incoming Definitions, o Options) *Plan {
 		x.added[o.id] = a == add
 		x.left[o.id] = a == leaveOut
 		p.steps = append(p.steps, step{o, a})
-		if a == keepDeleted && o.name == queues {
+		if a == keepDeleted && o.Name == document.Queues {
 			p.deleted[nameOf(o.item)] = true
 		}
 		x.fleeting[o.id] = (a == none || a == differs) && x.mayGo(o)
 		if a < keepChanged && (a != none || x.repeats(o)) {
-			lists[o.name] = append(lists[o.name], o.item)
+			lists[o.Name] = append(lists[o.Name], o.item)
 		}
 		if a < keepChanged {
 			p.Record[o.key()] = o.digest()
 		}
 	}
 	for _, s := range sections {
-		if len(itemsOf(incoming, s.name)) > 0 {
-			p.Definitions[s.name] = append([]any{}, lists[s.name]...)
+		if len(document.Items(incoming, s.Name)) > 0 {
+			p.Definitions[s.Name] = append([]any{}, lists[s.Name]...)
 		}
 	}
 	after := newRules(target, target.Definitions, p.Definitions)
@@ -153,21 +154,21 @@ func newPlanner(target *Target, incoming Definitions, o Options) *planner {
 	for _, o := range objects(target.Definitions) {
 		x.present[o.id] = o
 	}
-	for section, names := range map[string][]Name{queues: o.NeededQueues, exchanges: o.NeededExchanges} {
+	for section, names := range map[string][]Name{document.Queues: o.NeededQueues, document.Exchanges: o.NeededExchanges} {
 		for _, n := range names {
 			x.needed[idOf(section, n.Vhost, n.Name)] = true
-			x.needed[idOf(vhosts, n.Vhost)] = true
+			x.needed[idOf(document.Vhosts, n.Vhost)] = true
 		}
 	}
 	return x
 }
 
 func (x *planner) decide(o object) action {
-	name, needs := text(o.item["name"]), o.needs()
+	name, needs := document.Text(o.item["name"]), o.needs()
 	switch {
-	case o.name == globalParameters && strings.HasPrefix(name, meta.ImportRecordPrefix),
-		o.name == exchanges && isReserved(name),
-		o.name == queues && isReserved(name) && !x.ServerNamed,
+	case o.Name == document.GlobalParameters && strings.HasPrefix(name, meta.ImportRecordPrefix),
+		o.Name == document.Exchanges && document.IsReserved(name),
+		o.Name == document.Queues && document.IsReserved(name) && !x.ServerNamed,
 		slices.ContainsFunc(needs, func(id string) bool { return x.left[id] }):
 		return leaveOut
 	}
@@ -181,11 +182,11 @@ func (x *planner) decide(o object) action {
 		return none
 	case x.Purges && isRecreated(now) && isRecreated(o):
 		return update
-	case o.name == queues || o.name == exchanges:
+	case o.Name == document.Queues || o.Name == document.Exchanges:
 		return differs
 	case !x.Overwrite && (x.OnlyAdd || (imported && now.digest() != last)):
 		return keepChanged
-	case !x.Overwrite && x.OwnPast && (o.isLogin() || o.name == topicPermissions):
+	case !x.Overwrite && x.OwnPast && (o.isLogin() || o.Name == document.TopicPermissions):
 		return keepChanged
 	}
 	return update
@@ -193,7 +194,7 @@ func (x *planner) decide(o object) action {
 
 // isRecreated reports whether an object cannot be purged, so that a restore deletes it and declares it again.
 func isRecreated(o object) bool {
-	return (o.name == queues && typeOf(o.item) == "stream") || (o.name == exchanges && o.item["type"] == "x-delayed-message")
+	return (o.Name == document.Queues && typeOf(o.item) == "stream") || (o.Name == document.Exchanges && o.item["type"] == "x-delayed-message")
 }
 
 // decideMissing decides about an object that the target lacks.
@@ -220,26 +221,26 @@ func (x *planner) repeats(o object) bool {
 	switch {
 	case x.Overwrite, x.fleeting[o.id]:
 		return true
-	case o.name == parameters: // a restore decides for each link whether it stays paused
+	case o.Name == document.Parameters: // a restore decides for each link whether it stays paused
 		return o.item["component"] != operatorPolicy
-	case o.name == bindings:
+	case o.Name == document.Bindings:
 		return slices.ContainsFunc(o.needs(), func(id string) bool { return x.fleeting[id] })
 	}
-	return o.name == vhosts // their digest takes a missing default queue type for classic
+	return o.Name == document.Vhosts // their digest takes a missing default queue type for classic
 }
 
 // mayGo reports whether a queue or an exchange must be declared again if it goes between the plan and the import.
 func (x *planner) mayGo(o object) bool {
-	return (o.name == queues || o.name == exchanges) && (x.Purges || x.needed[o.id] || x.endsByItself(o))
+	return (o.Name == document.Queues || o.Name == document.Exchanges) && (x.Purges || x.needed[o.id] || x.endsByItself(o))
 }
 
 // endsByItself reports whether a queue or an exchange can be missing although nobody has deleted it.
 func (x *planner) endsByItself(o object) bool {
-	if o.name != queues && o.name != exchanges {
+	if o.Name != document.Queues && o.Name != document.Exchanges {
 		return false
 	}
 	if o.item["durable"] == false || o.item["auto_delete"] == true {
 		return true
 	}
-	return o.name == queues && x.own.resolve(QueueOf(o.item)).Expires >= 0
+	return o.Name == document.Queues && x.own.resolve(QueueOf(o.item)).Expires >= 0
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -44,7 +45,7 @@ func actions(p *Plan) string {
 	for _, s := range p.steps {
 		verb := [...]string{add: "add", update: "update", differs: "differs", keepChanged: "keep", keepDeleted: "deleted", leaveOut: ""}[s.action]
 		if verb != "" {
-			list = append(list, verb+" "+s.noun)
+			list = append(list, verb+" "+s.Noun)
 		}
 	}
 	return strings.Join(list, ", ")
@@ -101,7 +102,7 @@ func TestMake_Actions(t *testing.T) {
 			}
 			for _, s := range p.steps {
 				imported := slices.ContainsFunc(objects(p.Definitions), func(o object) bool { return o.id == s.id })
-				repeated := s.name == vhosts || s.name == queues && c.options.NeededQueues != nil
+				repeated := s.Name == document.Vhosts || s.Name == document.Queues && c.options.NeededQueues != nil
 				if imported != (s.action < keepChanged && (s.action != none || repeated)) {
 					t.Errorf("%s has the action %d, and is imported: %t", s, s.action, imported)
 				}
@@ -132,7 +133,7 @@ func TestMake_LeavesOutWhatTheTargetHas(t *testing.T) {
 		p := Make(&Target{Definitions: all}, all, c.options)
 		var imported []string
 		for _, o := range objects(p.Definitions) {
-			imported = append(imported, o.name)
+			imported = append(imported, o.Name)
 		}
 		if strings.Join(imported, " ") != c.want {
 			t.Errorf("%s: the plan imports %v, want %s", name, imported, c.want)
@@ -259,9 +260,9 @@ func TestRecord_FitsIntoParameters(t *testing.T) {
 		r[uint64(i)<<40] = i
 	}
 	for i, p := range r.Parameters() {
-		value := text(table(p)["value"])
+		value := document.Text(document.TableOf(p)["value"])
 		err := read.Add(value)
-		if err != nil || len(value) > policy.MaxBody || table(p)["name"] != RecordName(i) {
+		if err != nil || len(value) > policy.MaxBody || document.TableOf(p)["name"] != RecordName(i) {
 			t.Fatalf("part %d has %d bytes: %v", i, len(value), err)
 		}
 	}
@@ -306,7 +307,7 @@ func TestKeepWinners(t *testing.T) {
 		}
 		KeepWinners(incoming, source, target, c.byName)
 		var got []string
-		for _, p := range itemsOf(incoming, policies) {
+		for _, p := range document.Items(incoming, document.Policies) {
 			got = append(got, fmt.Sprint(p["priority"]))
 		}
 		if strings.Join(got, " ") != c.want {
@@ -341,7 +342,7 @@ func TestUnpin(t *testing.T) {
 	} {
 		incoming := parse(t, policyP("'ha-mode':'nodes','ha-params':["+named+"]"))
 		notes := Unpin(incoming, &Target{Nodes: []string{"a", "b", "c"}})
-		got := string(encode(itemsOf(incoming, policies)[0]["definition"]))
+		got := string(encode(document.Items(incoming, document.Policies)[0]["definition"]))
 		if got != want || len(notes) != strings.Count(want, "exactly") {
 			t.Errorf("%s: %s, %q", named, got, notes)
 		}

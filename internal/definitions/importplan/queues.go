@@ -10,6 +10,7 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -36,7 +37,7 @@ func (q Queue) kind() policy.Kind {
 func (q Queue) argumentTable() amqp.Table { return argumentTable(q.Arguments) }
 
 func argumentTable(value any) (arguments amqp.Table) {
-	_ = arguments.UnmarshalJSON(encode(table(value))) // the target names invalid ones when it refuses them
+	_ = arguments.UnmarshalJSON(encode(document.TableOf(value))) // the target names invalid ones when it refuses them
 	return arguments
 }
 
@@ -50,7 +51,7 @@ func (q Queue) contents() Contents {
 
 // DeclaredName is like meta.Queue.DeclaredName.
 func (q Queue) DeclaredName() string {
-	if !isReserved(q.Name.Name) {
+	if !document.IsReserved(q.Name.Name) {
 		return q.Name.Name
 	}
 	return (&meta.Queue{Name: q.Name.Name, Arguments: q.argumentTable()}).DeclaredName()
@@ -58,7 +59,7 @@ func (q Queue) DeclaredName() string {
 
 // QueueOf returns the queue that an element of the section "queues" defines.
 func QueueOf(it item) Queue {
-	return Queue{Name: nameOf(it), Type: typeOf(it), Arguments: table(it["arguments"])}
+	return Queue{Name: nameOf(it), Type: typeOf(it), Arguments: document.TableOf(it["arguments"])}
 }
 
 // Discard is a way in which an import would cost a queue or an exchange messages or replicas.
@@ -90,7 +91,7 @@ func (x *planner) resolveQueues(p *Plan, after *rules) {
 		}
 	}
 	for _, s := range p.steps {
-		if s.name != queues || s.action >= keepChanged {
+		if s.Name != document.Queues || s.action >= keepChanged {
 			continue
 		}
 		q := QueueOf(s.item)
@@ -179,10 +180,10 @@ func (p *Plan) cutRoutes() map[Name]bool {
 	for _, s := range p.steps {
 		switch {
 		case s.action != keepDeleted:
-		case s.name == exchanges:
+		case s.Name == document.Exchanges:
 			cut[nameOf(s.item)] = true
-		case s.name == bindings:
-			cut[Name{text(s.item["vhost"]), text(s.item["source"])}] = true
+		case s.Name == document.Bindings:
+			cut[Name{document.Text(s.item["vhost"]), document.Text(s.item["source"])}] = true
 		}
 	}
 	return cut

@@ -41,7 +41,7 @@ func (p *Plan) Report(limit int) (r Report) {
 	var counts []string
 	for i := range sections {
 		if added[&sections[i]] > 0 {
-			counts = append(counts, counted(added[&sections[i]], sections[i].noun))
+			counts = append(counts, counted(added[&sections[i]], sections[i].Noun))
 		}
 	}
 	r.Adds = strings.Join(counts, ", ")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -39,17 +40,17 @@ func rulesOf(d Definitions) (list []*rule) {
 		decoder := json.NewDecoder(bytes.NewReader(encode(body)))
 		decoder.UseNumber()
 		_ = decoder.Decode(&raw) // it was just encoded
-		p, err := policy.DecodeImported(text(it["vhost"]), text(it["name"]), raw, kind == 1)
+		p, err := policy.DecodeImported(document.Text(it["vhost"]), document.Text(it["name"]), raw, kind == 1)
 		if err == nil {
 			list = append(list, &rule{p, kind, body})
 		}
 	}
-	for _, it := range itemsOf(d, policies) {
+	for _, it := range document.Items(d, document.Policies) {
 		read(0, it, it)
 	}
-	for _, it := range itemsOf(d, parameters) {
+	for _, it := range document.Items(d, document.Parameters) {
 		if it["component"] == operatorPolicy {
-			read(1, it, table(it["value"]))
+			read(1, it, document.TableOf(it["value"]))
 		}
 	}
 	return list

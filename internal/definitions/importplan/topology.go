@@ -3,6 +3,7 @@ package importplan
 import (
 	"cmp"
 
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/policy"
 )
 
@@ -29,20 +30,20 @@ func newDefinedRoutes(r *rules, existing []Queue, imports ...Definitions) *defin
 		d.queues[q.Name] = q
 	}
 	for _, definitions := range imports {
-		for _, it := range itemsOf(definitions, exchanges) {
+		for _, it := range document.Items(definitions, document.Exchanges) {
 			if d.exchanges[nameOf(it)] == nil {
 				d.exchanges[nameOf(it)] = it
 			}
 		}
-		for _, it := range itemsOf(definitions, queues) {
+		for _, it := range document.Items(definitions, document.Queues) {
 			if _, exists := d.queues[nameOf(it)]; !exists {
 				d.queues[nameOf(it)] = QueueOf(it)
 			}
 		}
-		for _, it := range itemsOf(definitions, bindings) {
-			source := Name{text(it["vhost"]), text(it["source"])}
+		for _, it := range document.Items(definitions, document.Bindings) {
+			source := Name{document.Text(it["vhost"]), document.Text(it["source"])}
 			d.bindings[source] = append(d.bindings[source], Binding{
-				Key: text(it["routing_key"]), Destination: text(it["destination"]), ToExchange: it["destination_type"] == "exchange",
+				Key: document.Text(it["routing_key"]), Destination: document.Text(it["destination"]), ToExchange: it["destination_type"] == "exchange",
 			})
 		}
 	}
@@ -72,9 +73,9 @@ type definedVhost struct {
 func (v definedVhost) Exchange(name string) (kind string, s policy.Settings, exists bool) {
 	n := Name{v.vhost, name}
 	it := v.exchanges[n]
-	kind = cmp.Or(text(it["type"]), BuiltInTypes[name])
+	kind = cmp.Or(document.Text(it["type"]), BuiltInTypes[name])
 	if kind == "x-delayed-message" {
-		kind = cmp.Or(text(table(it["arguments"])["x-delayed-type"]), kind)
+		kind = cmp.Or(document.Text(document.TableOf(it["arguments"])["x-delayed-type"]), kind)
 	}
 	return kind, v.exchangeSettings(n), kind != ""
 }

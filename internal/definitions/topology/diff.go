@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"amqpd/internal/definitions/document"
 )
 
 var signs = map[Action]string{Add: "+", Change: "~", Delete: "-"}
@@ -40,7 +42,7 @@ func (s Step) Details() (lines []string) {
 		switch {
 		case had && has && encode(was) == encode(is):
 		case s.Action == Add && f.usual != nil && encode(is) == encode(f.usual):
-		case s.Section == Users && name == "password":
+		case s.Section == document.Users && name == "password":
 			lines = append(lines, "password: "+mask)
 		case !had:
 			lines = append(lines, name+": "+shownIs)
@@ -61,7 +63,7 @@ func (s Step) settings(fields Table) Table {
 	for name, value := range fields {
 		members, isTable := value.(Table)
 		switch {
-		case slices.Contains(s.section().identity, name), name == "hashing_algorithm":
+		case slices.Contains(s.section().Identity, name), name == "hashing_algorithm":
 		case isTable:
 			for member, value := range members {
 				flat[strings.TrimPrefix(name+"."+member, "value.")] = value

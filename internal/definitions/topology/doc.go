@@ -13,11 +13,11 @@
 //	prune.go      which objects may be deleted
 //	record.go     which objects a name owns
 //	diff.go       a step as text
-//	run.go        the requests that carry out a plan
 //
 // The command reads the file and sends its objects to a node. The node makes the plan, because only a node can check the
 // caller's permissions and preview the losses, and because the records of ownership never leave the broker. The command then
-// makes each change through the ordinary route of the HTTP API for that object. So it can do nothing that its user could not
+// makes each change through the ordinary route of the HTTP API for that object (internal/cli/apply_run.go).
+// So it can do nothing that its user could not
 // do by hand, and the audit trail has every change.
 //
 // No step depends on the memory of an earlier one. A run that was interrupted is completed by the next run, which makes a new plan.

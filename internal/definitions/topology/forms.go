@@ -10,6 +10,7 @@ import (
 
 	"amqpd/internal/amqpclient"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/links/federation"
 	"amqpd/internal/links/shovel"
 	"amqpd/internal/plumbing/spelling"
@@ -122,13 +123,13 @@ func linkMembers(keys []amqpclient.Key) map[string]form {
 // formOf returns the form of a field. The arguments of a binding are headers to match, so their types are the author's choice.
 func (o Object) formOf(f field) form {
 	switch {
-	case f.name == "arguments" && o.Section != Bindings:
+	case f.name == "arguments" && o.Section != document.Bindings:
 		return argumentsForm
 	case f.name == "definition":
 		return definitionForm
 	case f.name == "limits":
 		return limitsForm
-	case f.name == "value" && o.Section == Parameters:
+	case f.name == "value" && o.Section == document.Parameters:
 		return parameterForms[o.Text("component")]
 	}
 	return form{holds: f.holds}
@@ -167,8 +168,8 @@ func (f form) checked(key string, value any) (any, error) {
 		return value, nil
 	}
 	if f.holds == aText {
-		if !slices.Contains(f.check.Words, text(value)) {
-			return nil, fmt.Errorf("%s cannot be %q; %s", key, value, advice(text(value), f.check.Words))
+		if !slices.Contains(f.check.Words, document.Text(value)) {
+			return nil, fmt.Errorf("%s cannot be %q; %s", key, value, advice(document.Text(value), f.check.Words))
 		}
 		return value, nil
 	}
@@ -206,7 +207,7 @@ func (o Object) withoutIdle(wanted Table) (_ Object, idle int) {
 	for _, f := range o.section().fields {
 		stored, isTable := o.Fields[f.name].(Table)
 		if shape := o.formOf(f); isTable && shape.members != nil {
-			o = o.with(f.name, shape.withoutIdle(stored, table(wanted[f.name]), &idle))
+			o = o.with(f.name, shape.withoutIdle(stored, document.TableOf(wanted[f.name]), &idle))
 		}
 	}
 	return o, idle
@@ -217,7 +218,7 @@ func (f form) withoutIdle(stored, wanted Table, idle *int) Table {
 	for key, value := range stored {
 		member := f.members[key]
 		if nested, isTable := value.(Table); isTable && member.members != nil {
-			value = member.withoutIdle(nested, table(wanted[key]), idle)
+			value = member.withoutIdle(nested, document.TableOf(wanted[key]), idle)
 		}
 		_, isWanted := wanted[key]
 		if !isWanted && (!member.takes(key, value) || (f.refusesKey != nil && f.refusesKey(key))) {

@@ -10,24 +10,11 @@ import (
 	"strings"
 
 	"amqpd/internal/cluster/meta"
-)
-
-// The sections of a file.
-const (
-	Vhosts           = "vhosts"
-	Users            = "users"
-	Permissions      = "permissions"
-	TopicPermissions = "topic_permissions"
-	GlobalParameters = "global_parameters"
-	Exchanges        = "exchanges"
-	Queues           = "queues"
-	Bindings         = "bindings"
-	Policies         = "policies"
-	Parameters       = "parameters"
+	"amqpd/internal/definitions/document"
 )
 
 // Table is a JSON object whose numbers are of the type json.Number.
-type Table = map[string]any
+type Table = document.Table
 
 // Object is an item of a section, with all its defaults filled in.
 type Object struct {
@@ -61,12 +48,10 @@ type field struct {
 	required bool
 }
 
-// section describes one kind of object.
+// section adds to a section of a document which fields a file may give its items.
 type section struct {
-	name, noun string
-	global     bool     // its objects belong to the whole broker, so only an administrator may change them
-	identity   []string // the fields that name an object
-	fields     []field  // in the order in which a file shows them
+	*document.Section
+	fields []field // in the order in which a file shows them
 }
 
 var (
@@ -83,41 +68,41 @@ func requiredText(name string) field { return field{name: name, holds: aText, re
 // sections is in the order in which objects are added. Queues and bindings come before policies, so that a policy never sends
 // dead letters to an exchange that is still missing.
 var sections = []section{
-	{Vhosts, "virtual host", true, []string{"name"}, []field{
+	{document.SectionNamed(document.Vhosts), []field{
 		nameField, {name: "description", holds: aText}, {name: "tags", holds: aTagList},
 		{name: "default_queue_type", holds: aText}, {name: "tracing", holds: aFlag},
 		{name: "protected_from_deletion", holds: aFlag}, {name: "metadata", holds: aTable}, {name: "limits", holds: aTable},
 	}},
-	{Users, "user", true, []string{"name"}, []field{
+	{document.SectionNamed(document.Users), []field{
 		nameField, {name: "password", holds: aText}, {name: "password_hash", holds: aText}, {name: "hashing_algorithm", holds: aText},
 		{name: "tags", holds: aTagList, usual: []any{}}, {name: "limits", holds: aTable, usual: Table{}},
 	}},
-	{Permissions, "permission", true, []string{"vhost", "user"}, []field{
+	{document.SectionNamed(document.Permissions), []field{
 		requiredText("user"), vhostField, requiredText("configure"), requiredText("write"), requiredText("read"),
 	}},
-	{TopicPermissions, "topic permission", true, []string{"vhost", "user", "exchange"}, []field{
+	{document.SectionNamed(document.TopicPermissions), []field{
 		requiredText("user"), vhostField, requiredText("exchange"), requiredText("write"), requiredText("read"),
 	}},
-	{GlobalParameters, "global parameter", true, []string{"name"}, []field{nameField, valueField}},
-	{Exchanges, "exchange", false, []string{"vhost", "name"}, []field{
+	{document.SectionNamed(document.GlobalParameters), []field{nameField, valueField}},
+	{document.SectionNamed(document.Exchanges), []field{
 		nameField, vhostField, {name: "type", holds: aText, usual: "direct"}, durableField, autoDelete,
 		{name: "internal", holds: aFlag, usual: false}, argumentsField,
 	}},
-	{Queues, "queue", false, []string{"vhost", "name"}, []field{nameField, vhostField, {name: "type", holds: aText}, durableField, autoDelete, argumentsField}},
-	{Bindings, "binding", false, []string{"vhost", "source", "destination_type", "destination", "routing_key", "arguments"}, []field{
+	{document.SectionNamed(document.Queues), []field{nameField, vhostField, {name: "type", holds: aText}, durableField, autoDelete, argumentsField}},
+	{document.SectionNamed(document.Bindings), []field{
 		requiredText("source"), vhostField, requiredText("destination"), {name: "destination_type", holds: aText, usual: "queue"},
 		{name: "routing_key", holds: aText, usual: ""}, argumentsField,
 	}},
-	{Policies, "policy", false, []string{"vhost", "name"}, []field{
+	{document.SectionNamed(document.Policies), []field{
 		nameField, vhostField, requiredText("pattern"), {name: "apply-to", holds: aText, usual: "all"},
 		{name: "priority", holds: aNumber, usual: json.Number("0")}, {name: "definition", holds: aTable, required: true},
 	}},
-	{Parameters, "parameter", false, []string{"vhost", "component", "name"}, []field{requiredText("component"), nameField, vhostField, valueField}},
+	{document.SectionNamed(document.Parameters), []field{requiredText("component"), nameField, vhostField, valueField}},
 }
 
 // rankOf returns the index of a section, or -1.
 func rankOf(name string) int {
-	return slices.IndexFunc(sections, func(s section) bool { return s.name == name })
+	return slices.IndexFunc(sections, func(s section) bool { return s.Name == name })
 }
 
 func (s *section) field(name string) (field, bool) {
@@ -131,10 +116,10 @@ func (s *section) field(name string) (field, bool) {
 func (o Object) section() *section { return &sections[rankOf(o.Section)] }
 
 // Text returns a field that is a string, or else "".
-func (o Object) Text(field string) string { return text(o.Fields[field]) }
+func (o Object) Text(field string) string { return document.Text(o.Fields[field]) }
 
 // Table returns a field that is a table. The result is never nil.
-func (o Object) Table(field string) Table { return table(o.Fields[field]) }
+func (o Object) Table(field string) Table { return document.TableOf(o.Fields[field]) }
 
 // Name returns the name of an object that has one.
 func (o Object) Name() string { return o.Text("name") }
@@ -144,7 +129,7 @@ func (o Object) Vhost() string { return o.Text("vhost") }
 
 // Home returns the virtual host whose records say who owns the object, or "" for an object of the whole broker.
 func (o Object) Home() string {
-	if o.section().global {
+	if o.section().Global {
 		return ""
 	}
 	return o.Vhost()
@@ -152,24 +137,24 @@ func (o Object) Home() string {
 
 // NeedsAdministrator reports whether only an administrator may change the object.
 func (o Object) NeedsAdministrator() bool {
-	return o.section().global || o.isParameter(meta.ComponentOperatorPolicy) || o.isParameter(meta.ComponentVhostLimits)
+	return o.section().Global || o.isParameter(meta.ComponentOperatorPolicy) || o.isParameter(meta.ComponentVhostLimits)
 }
 
 // IsPolicy reports whether the object is a policy or an operator policy.
 func (o Object) IsPolicy() bool {
-	return o.Section == Policies || o.isParameter(meta.ComponentOperatorPolicy)
+	return o.Section == document.Policies || o.isParameter(meta.ComponentOperatorPolicy)
 }
 
 // IsGlobal reports whether the object belongs to the whole broker, as a user does.
-func (o Object) IsGlobal() bool { return o.section().global }
+func (o Object) IsGlobal() bool { return o.section().Global }
 
 func (o Object) isParameter(component string) bool {
-	return o.Section == Parameters && o.Text("component") == component
+	return o.Section == document.Parameters && o.Text("component") == component
 }
 
 // id identifies an object among all objects of a broker.
 func (o Object) id() string {
-	identity := o.section().identity
+	identity := o.section().Identity
 	values := make([]any, len(identity))
 	for i, field := range identity {
 		values[i] = o.Fields[field]
@@ -181,32 +166,26 @@ func idOf(section string, values ...any) string { return section + encode(values
 
 // ends returns the source and the destination of a binding.
 func (o Object) ends() (source, destination Object) {
-	source = Object{Section: Exchanges, Fields: Table{"vhost": o.Vhost(), "name": o.Text("source")}}
-	destination = Object{Section: Queues, Fields: Table{"vhost": o.Vhost(), "name": o.Text("destination")}}
-	if o.Text("destination_type") == "exchange" {
-		destination.Section = Exchanges
-	}
-	return source, destination
+	from, to := document.Ends(o.Fields)
+	return objectOf(from), objectOf(to)
 }
 
 // needs returns the objects whose deletion would also delete o. They have only their identifying fields.
 func (o Object) needs() (all []Object) {
-	if o.Vhost() != "" {
-		all = append(all, Object{Section: Vhosts, Fields: Table{"name": o.Vhost()}})
-	}
-	switch o.Section {
-	case Permissions, TopicPermissions:
-		all = append(all, Object{Section: Users, Fields: Table{"name": o.Text("user")}})
-	case Bindings:
-		source, destination := o.ends()
-		all = append(all, source, destination)
+	for _, needed := range document.Needs(o.Section, o.Fields) {
+		all = append(all, objectOf(needed))
 	}
 	return all
 }
 
+func objectOf(r document.Ref) Object { return Object{Section: r.Section, Fields: r.Fields} }
+
+// Is reports whether two objects have the same identity.
+func (o Object) Is(other Object) bool { return o.id() == other.id() }
+
 // Declaration returns the fields with which the object is declared. The broker takes the type of a queue only as an argument.
 func (o Object) Declaration() Table {
-	if o.Section != Queues || o.Text("type") == "" {
+	if o.Section != document.Queues || o.Text("type") == "" {
 		return o.Fields
 	}
 	arguments := maps.Clone(o.Table("arguments"))
@@ -214,19 +193,16 @@ func (o Object) Declaration() Table {
 	return o.with("arguments", arguments).Fields
 }
 
-// isReserved reports whether only a broker can give a queue or an exchange this name.
-func isReserved(name string) bool { return name == "" || strings.HasPrefix(name, "amq.") }
-
 // String names the object without its virtual host, unless it is a permission.
 func (o Object) String() string {
 	switch o.Section {
-	case Permissions:
+	case document.Permissions:
 		return fmt.Sprintf("permission of %q in %q", o.Text("user"), o.Vhost())
-	case TopicPermissions:
+	case document.TopicPermissions:
 		return fmt.Sprintf("topic permission of %q for %q in %q", o.Text("user"), o.Text("exchange"), o.Vhost())
-	case Parameters:
+	case document.Parameters:
 		return fmt.Sprintf("%s %q", strings.ReplaceAll(o.Text("component"), "_", " "), o.Name())
-	case Bindings:
+	case document.Bindings:
 		name := fmt.Sprintf("binding from %q to %s %q", o.Text("source"), o.Text("destination_type"), o.Text("destination"))
 		if o.Fields["routing_key"] != "" {
 			name += " with key " + encode(o.Fields["routing_key"])
@@ -236,7 +212,7 @@ func (o Object) String() string {
 		}
 		return name
 	}
-	return fmt.Sprintf("%s %q", o.section().noun, o.Name())
+	return fmt.Sprintf("%s %q", o.section().Noun, o.Name())
 }
 
 // Errorf returns an error that begins with the object and its line.
@@ -258,14 +234,13 @@ func (o Object) with(field string, value any) Object {
 // FromExport returns the objects in an export of the broker. vhost is the virtual host of the items that name none.
 func FromExport(export Table, vhost string) (all []Object) {
 	for _, s := range sections {
-		items, _ := export[s.name].([]any)
-		for _, item := range items {
-			o := Object{Section: s.name, Fields: table(item)}
-			if !s.global && o.Vhost() == "" {
+		for _, item := range document.Items(export, s.Name) {
+			o := Object{Section: s.Name, Fields: item}
+			if !s.Global && o.Vhost() == "" {
 				o.Fields["vhost"] = vhost
 			}
 			o.normalise()
-			if s.name == Vhosts {
+			if s.Name == document.Vhosts {
 				o.fill(Table{"description": "", "tags": []any{}, "default_queue_type": "classic", "tracing": false, "protected_from_deletion": false})
 			}
 			all = append(all, o)
@@ -286,18 +261,14 @@ func (o Object) fill(fields Table) {
 // normalise fills in the defaults, and gives one form to what releases of RabbitMQ write in several ways.
 func (o Object) normalise() {
 	switch {
-	case o.Section == Queues:
-		arguments := maps.Clone(o.Table("arguments"))
-		kind := cmp.Or(defined(arguments["x-queue-type"]), defined(o.Fields["type"]))
-		maps.DeleteFunc(arguments, func(key string, _ any) bool { // the broker keeps a queue's state in x-amqpd- arguments
-			return key == "x-queue-type" || strings.HasPrefix(key, "x-amqpd-")
-		})
-		o.Fields["arguments"] = arguments
+	case o.Section == document.Queues:
+		kind := cmp.Or(document.QueueType(o.Table("arguments")["x-queue-type"]), document.QueueType(o.Fields["type"]))
+		o.Fields["arguments"] = document.PlainArguments(o.Fields)
 		o.setOrDelete("type", kind)
-	case o.Section == Vhosts:
+	case o.Section == document.Vhosts:
 		o.fill(o.Table("metadata"))
 		delete(o.Fields, "metadata")
-		o.setOrDelete("default_queue_type", defined(o.Fields["default_queue_type"]))
+		o.setOrDelete("default_queue_type", document.QueueType(o.Fields["default_queue_type"]))
 	case o.isParameter(meta.ComponentOperatorPolicy):
 		Object{Fields: o.Table("value")}.fill(Table{"apply-to": "all", "priority": json.Number("0")})
 	}
@@ -319,40 +290,13 @@ func (o Object) setOrDelete(field, value string) {
 	}
 }
 
-// defined returns a queue type, or "" for RabbitMQ's way to say that there is none.
-func defined(kind any) string {
-	if kind == "undefined" {
-		return ""
-	}
-	return text(kind)
-}
-
-// tagList returns tags in sorted order. Up to RabbitMQ 3.8 they are one string with commas.
+// tagList returns tags in sorted order, each once.
 func tagList(value any) []any {
-	names := strings.FieldsFunc(text(value), func(r rune) bool { return r == ',' || r == ' ' })
-	list, _ := value.([]any)
-	for _, tag := range list {
-		names = append(names, fmt.Sprint(tag))
-	}
-	slices.Sort(names)
 	tags := []any{}
-	for _, name := range slices.Compact(names) {
+	for _, name := range slices.Compact(document.Tags(value)) {
 		tags = append(tags, name)
 	}
 	return tags
-}
-
-func text(value any) string {
-	s, _ := value.(string)
-	return s
-}
-
-func table(value any) Table {
-	t, _ := value.(Table)
-	if t == nil {
-		return Table{}
-	}
-	return t
 }
 
 // encode returns a value as JSON in which equal values have the same text, such as 1.50 and 1.5.

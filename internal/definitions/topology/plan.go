@@ -11,6 +11,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 )
 
 // Broker is what a plan needs to know of a broker.
@@ -92,7 +93,7 @@ func Make(r *Request, b *Broker) (*Plan, error) {
 		case step.Action != "":
 			p.Steps = append(p.Steps, step)
 		}
-		if present[id].Fields != nil && !b.Owned.Has(o) && o.Section != Vhosts {
+		if present[id].Fields != nil && !b.Owned.Has(o) && o.Section != document.Vhosts {
 			adopted = append(adopted, o)
 		}
 	}
@@ -121,17 +122,17 @@ func (s Step) phase() int {
 	switch {
 	case s.OfCaller:
 		return 8
-	case s.Action == Delete && s.section().global:
+	case s.Action == Delete && s.section().Global:
 		return 7
 	case s.Action == Delete && s.IsPolicy(): // after the queues that it protects
 		return 6
 	case s.Action == Delete:
 		return 5
-	case s.section().global || s.isParameter(meta.ComponentVhostLimits): // these allow the steps that follow
+	case s.section().Global || s.isParameter(meta.ComponentVhostLimits): // these allow the steps that follow
 		return 0
 	case s.IsPolicy():
 		return 2
-	case s.Section == Parameters: // a shovel starts at once, and would declare missing queues in its own way
+	case s.Section == document.Parameters: // a shovel starts at once, and would declare missing queues in its own way
 		return 4
 	case s.Action == Change:
 		return 3
@@ -143,7 +144,7 @@ func (s Step) phase() int {
 // a queue does not pass through a policy that another one outranks.
 func (s Step) priority() int64 {
 	fields := s.Fields
-	if s.Section == Parameters {
+	if s.Section == document.Parameters {
 		fields = s.Table("value")
 	}
 	number, _ := fields["priority"].(json.Number)
@@ -163,7 +164,7 @@ var builtInExchanges = []string{"amq.direct", "amq.fanout", "amq.topic", "amq.he
 // checkExists fails if an object is neither on the broker nor in the file.
 func checkExists(o Object, present, wanted map[string]Object) error {
 	id := o.id()
-	isBuiltIn := o.Section == Exchanges && (slices.Contains(builtInExchanges, o.Name()) || strings.HasPrefix(o.Name(), "amq.rabbitmq."))
+	isBuiltIn := o.Section == document.Exchanges && (slices.Contains(builtInExchanges, o.Name()) || strings.HasPrefix(o.Name(), "amq.rabbitmq."))
 	if present[id].Fields != nil || wanted[id].Fields != nil || isBuiltIn {
 		return nil
 	}
@@ -197,12 +198,12 @@ func (b *Broker) stepTo(o, old Object) (Step, error) {
 	if encode(o.Fields) == encode(old.Fields) {
 		return Step{}, nil
 	}
-	if o.Section == Queues || o.Section == Exchanges {
+	if o.Section == document.Queues || o.Section == document.Exchanges {
 		for _, f := range o.section().fields {
 			is, was := encode(o.Fields[f.name]), encode(old.Fields[f.name])
-			if is != was && (o.Section == Exchanges || f.name != "arguments") {
+			if is != was && (o.Section == document.Exchanges || f.name != "arguments") {
 				return Step{}, o.Errorf("%s is %s on the broker and %s in the file, and %w; use a new name, or delete the %s first",
-					f.name, was, is, errFixed, o.section().noun)
+					f.name, was, is, errFixed, o.section().Noun)
 			}
 		}
 	}
@@ -210,25 +211,25 @@ func (b *Broker) stepTo(o, old Object) (Step, error) {
 }
 
 func (o Object) isLoginOf(user string) bool {
-	return (o.Section == Users && o.Name() == user) || (o.Section == Permissions && o.Text("user") == user)
+	return (o.Section == document.Users && o.Name() == user) || (o.Section == document.Permissions && o.Text("user") == user)
 }
 
 // completed fills in what a file leaves to the broker.
 func (b *Broker) completed(o, old Object) (Object, error) {
 	o.Fields = maps.Clone(o.Fields)
 	switch o.Section {
-	case Vhosts:
+	case document.Vhosts:
 		o.fill(old.Fields)
-	case Parameters:
+	case document.Parameters:
 		return unmasked(o, old)
-	case Queues:
+	case document.Queues:
 		// A queue that is older than the default type of its virtual host is classic, and RabbitMQ's exports do not say so.
 		if old.Text("type") == "classic" {
 			o.fill(Table{"type": "classic"})
 		} else if old.Fields != nil {
 			o.fill(Table{"type": cmp.Or(b.DefaultQueueType(o.Vhost()), "classic")})
 		}
-	case Users:
+	case document.Users:
 		password, hasPassword := o.Fields["password"]
 		if password == mask && old.Fields == nil {
 			return o, o.Errorf("the broker has no password for this user; replace %s with ${NAME}, and set that environment variable", mask)
@@ -237,7 +238,7 @@ func (b *Broker) completed(o, old Object) (Object, error) {
 		if hasPassword {
 			delete(o.Fields, "hashing_algorithm") // the node's setting decides
 		}
-		if hasPassword && (old.Fields == nil || !b.HasPassword(o.Name(), text(password))) {
+		if hasPassword && (old.Fields == nil || !b.HasPassword(o.Name(), document.Text(password))) {
 			break
 		}
 		delete(o.Fields, "password")
@@ -254,8 +255,8 @@ func (b *Broker) completed(o, old Object) (Object, error) {
 func (o Object) checkSpelling(old Object) error {
 	field, known := "arguments", knownArguments
 	switch o.Section {
-	case Queues, Exchanges:
-	case Policies:
+	case document.Queues, document.Exchanges:
+	case document.Policies:
 		field, known = "definition", knownKeys
 	default:
 		return nil
@@ -272,8 +273,8 @@ func (o Object) checkSpelling(old Object) error {
 // Patterns returns the patterns that the policy of a step has before and after the step.
 func (s Step) Patterns() (patterns []string) {
 	for _, fields := range []Table{s.Before, s.Fields} {
-		if s.Section == Parameters {
-			fields = table(fields["value"])
+		if s.Section == document.Parameters {
+			fields = document.TableOf(fields["value"])
 		}
 		if pattern, has := fields["pattern"].(string); has {
 			patterns = append(patterns, pattern)
@@ -284,7 +285,7 @@ func (s Step) Patterns() (patterns []string) {
 
 // ArgumentChanges returns the arguments that a Change of a queue sets, and the names of those that it removes.
 func (s Step) ArgumentChanges() (set Table, remove []string) {
-	before, after := table(s.Before["arguments"]), s.Table("arguments")
+	before, after := document.TableOf(s.Before["arguments"]), s.Table("arguments")
 	set = Table{}
 	for name, value := range after {
 		if old, had := before[name]; !had || encode(old) != encode(value) {

@@ -3,6 +3,8 @@ package topology
 import (
 	"fmt"
 	"slices"
+
+	"amqpd/internal/definitions/document"
 )
 
 // maxNotes limits the notes of one kind in a plan.
@@ -31,7 +33,7 @@ func (p *Plan) leftovers(b *Broker, wanted map[string]Object) []Object {
 	x := pruner{doomed: map[string]bool{}}
 	var left []Object
 	for _, o := range b.Objects {
-		if id := o.id(); b.Owned[keyOf(id)] && wanted[id].Fields == nil && o.Section != Vhosts {
+		if id := o.id(); b.Owned[keyOf(id)] && wanted[id].Fields == nil && o.Section != document.Vhosts {
 			x.doomed[id] = true
 			left = append(left, o)
 		}
@@ -89,7 +91,7 @@ func (x *pruner) keepNeeded(all []Object) {
 func (x *pruner) keepLastBindings(all []Object) {
 	atRisk := map[string]bool{}
 	for _, o := range all {
-		if o.Section == Exchanges && o.Fields["auto_delete"] == true && !x.doomed[o.id()] {
+		if o.Section == document.Exchanges && o.Fields["auto_delete"] == true && !x.doomed[o.id()] {
 			atRisk[o.id()] = true
 		}
 	}
@@ -98,7 +100,7 @@ func (x *pruner) keepLastBindings(all []Object) {
 	}
 	for _, doomed := range []bool{false, true} { // the bindings that stay anyway are counted first
 		for _, o := range all {
-			if o.Section != Bindings || x.doomed[o.id()] != doomed {
+			if o.Section != document.Bindings || x.doomed[o.id()] != doomed {
 				continue
 			}
 			source, _ := o.ends()

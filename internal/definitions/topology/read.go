@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 	"amqpd/internal/plumbing/spelling"
 	"amqpd/internal/policy"
 )
@@ -76,7 +77,7 @@ func isRemark(key string) bool {
 
 func (r *reader) readSection(s *section, list *yaml.Node) error {
 	if list.Kind != yaml.SequenceNode {
-		return errorAt(list, "%s must be a list", s.name)
+		return errorAt(list, "%s must be a list", s.Name)
 	}
 	for _, item := range list.Content {
 		o, err := r.readObject(s, item)
@@ -99,7 +100,7 @@ func (f *File) nameHashes(rabbitVersion string) {
 
 func sectionNames() (names []string) {
 	for _, s := range sections {
-		names = append(names, s.name)
+		names = append(names, s.Name)
 	}
 	return names
 }
@@ -115,12 +116,12 @@ func advice(word string, known []string) string {
 // add adds an object. The limits in the item of a virtual host become the parameter in which the broker keeps them.
 func (f *File) add(o Object) {
 	f.Objects = append(f.Objects, o)
-	if o.Section != Vhosts {
+	if o.Section != document.Vhosts {
 		return
 	}
 	if limits := o.Table("limits"); len(limits) > 0 {
 		fields := Table{"vhost": o.Name(), "component": meta.ComponentVhostLimits, "name": meta.LimitsParameterName, "value": limits}
-		f.Objects = append(f.Objects, Object{Section: Parameters, Fields: fields, Line: o.Line})
+		f.Objects = append(f.Objects, Object{Section: document.Parameters, Fields: fields, Line: o.Line})
 	}
 	delete(o.Fields, "limits")
 }
@@ -136,19 +137,19 @@ func (f *File) dropReserved() {
 
 func (o Object) isBrokersOwn() bool {
 	switch o.Section {
-	case Queues, Exchanges:
-		return isReserved(o.Name())
-	case Bindings:
-		return o.Text("source") == "" || (o.Text("destination_type") == "queue" && isReserved(o.Text("destination")))
-	case GlobalParameters:
+	case document.Queues, document.Exchanges:
+		return document.IsReserved(o.Name())
+	case document.Bindings:
+		return o.Text("source") == "" || (o.Text("destination_type") == "queue" && document.IsReserved(o.Text("destination")))
+	case document.GlobalParameters:
 		return o.Name() == meta.InternalClusterID || meta.IsOwnRecord(o.Name())
 	}
 	return false
 }
 
 func (r *reader) readObject(s *section, n *yaml.Node) (Object, error) {
-	o := Object{Section: s.name, Fields: Table{}, Line: n.Line}
-	members, err := pairs(n, "each item of "+s.name)
+	o := Object{Section: s.Name, Fields: Table{}, Line: n.Line}
+	members, err := pairs(n, "each item of "+s.Name)
 	if err != nil {
 		return o, err
 	}
@@ -184,7 +185,7 @@ func (s *section) checkKey(key *yaml.Node) error {
 	_, hasArguments := s.field("arguments")
 	switch {
 	case isArgument && hasArguments:
-		return errorAt(key, "%s have no field %q; put it under arguments", s.name, name)
+		return errorAt(key, "%s have no field %q; put it under arguments", s.Name, name)
 	case isRemark(name) && !isArgument:
 		return nil
 	}
@@ -192,7 +193,7 @@ func (s *section) checkKey(key *yaml.Node) error {
 	for _, f := range s.fields {
 		names = append(names, f.name)
 	}
-	return errorAt(key, "%s have no field %q; %s", s.name, name, advice(name, names))
+	return errorAt(key, "%s have no field %q; %s", s.Name, name, advice(name, names))
 }
 
 // readField sets a field of o. Null means the default, except that RabbitMQ can have a binding whose key is null.
@@ -221,19 +222,19 @@ func (o Object) checkFields() error {
 	s := o.section()
 	for _, f := range s.fields {
 		if _, has := o.Fields[f.name]; f.required && !has {
-			return fmt.Errorf("this %s lacks the field %q", s.noun, f.name)
+			return fmt.Errorf("this %s lacks the field %q", s.Noun, f.name)
 		}
 	}
 	_, hasPassword := o.Fields["password"]
 	_, hasHash := o.Fields["password_hash"]
-	kind, argument := defined(o.Fields["type"]), defined(o.Table("arguments")["x-queue-type"])
+	kind, argument := document.QueueType(o.Fields["type"]), document.QueueType(o.Table("arguments")["x-queue-type"])
 	destination := o.Fields["destination_type"]
 	switch {
-	case o.Fields["name"] == "" && o.Section != Exchanges, o.Fields["destination"] == "": // an export may list the default exchange
-		return fmt.Errorf("this %s has an empty name", s.noun)
+	case o.Fields["name"] == "" && o.Section != document.Exchanges, o.Fields["destination"] == "": // an export may list the default exchange
+		return fmt.Errorf("this %s has an empty name", s.Noun)
 	case hasPassword && hasHash:
 		return errors.New("this user has both password and password_hash")
-	case o.Section == Queues && kind != "" && argument != "" && kind != argument:
+	case o.Section == document.Queues && kind != "" && argument != "" && kind != argument:
 		return fmt.Errorf("this queue has the type %s, but its x-queue-type is %s", kind, argument)
 	case destination != nil && destination != "queue" && destination != "exchange":
 		return fmt.Errorf("destination_type must be queue or exchange, not %q", destination)

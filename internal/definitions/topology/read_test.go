@@ -3,6 +3,8 @@ package topology
 import (
 	"strings"
 	"testing"
+
+	"amqpd/internal/definitions/document"
 )
 
 const (
@@ -116,7 +118,7 @@ func TestRead_NotesAPasswordThatNamesAVariable(t *testing.T) {
 func TestExport_QuotesWhatYAML11WouldMisread(t *testing.T) {
 	for _, name := range []string{"no", "On", "Y", "12:30", "0o7", "=", "1_0", "2027-01-31", ".5"} {
 		var file strings.Builder
-		x := Export{Objects: []Object{{Section: Queues, Fields: Table{"name": name}}}}
+		x := Export{Objects: []Object{{Section: document.Queues, Fields: Table{"name": name}}}}
 		if err := x.WriteYAML(&file); err != nil || !strings.Contains(file.String(), `name: "`+name+`"`) {
 			t.Errorf("got %v\n%s", err, &file)
 		}

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+
+	"amqpd/internal/definitions/document"
 )
 
 const keyBytes = 8
@@ -61,7 +63,7 @@ func Records(r *Request, b *Broker) map[string]Record {
 	}
 	for _, o := range b.Objects {
 		// A virtual host is never pruned. It stays in the record so that later runs look for the name's objects there.
-		if b.Owned.Has(o) && (!b.OfOthers.Has(o) || o.Section == Vhosts) {
+		if b.Owned.Has(o) && (!b.OfOthers.Has(o) || o.Section == document.Vhosts) {
 			add(o)
 		}
 	}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"amqpd/internal/definitions/document"
 )
 
 // Request is what the command sends to a node, both for a plan and to record what a name owns.
@@ -17,14 +19,14 @@ type Request struct {
 }
 
 func (o Object) lacksVhost() bool {
-	return o.Vhost() == "" && slices.Contains(o.section().identity, "vhost")
+	return o.Vhost() == "" && slices.Contains(o.section().Identity, "vhost")
 }
 
 // isForWholeBroker reports whether a file says where its objects belong. RabbitMQ's export of one virtual host names that
 // virtual host in its policies and parameters, so those do not count.
 func (f *File) isForWholeBroker() bool {
 	return slices.ContainsFunc(f.Objects, func(o Object) bool {
-		return o.section().global || (o.Vhost() != "" && o.Section != Policies && o.Section != Parameters)
+		return o.section().Global || (o.Vhost() != "" && o.Section != document.Policies && o.Section != document.Parameters)
 	}) || len(namedVhosts(f.Objects)) > 1
 }
 
@@ -33,7 +35,7 @@ func namedVhosts(objects []Object) []string {
 	names := map[string]bool{}
 	for _, o := range objects {
 		names[o.Vhost()] = true
-		if o.Section == Vhosts {
+		if o.Section == document.Vhosts {
 			names[o.Name()] = true
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"strings"
 
+	"amqpd/internal/definitions/document"
+
 	"go.yaml.in/yaml/v3"
 )
 
@@ -56,7 +58,7 @@ func unmasked(wanted, stored Object) (_ Object, err error) {
 		return leaf
 	})
 	value := mapLeaves(wanted.Fields["value"], func(leaf any) any {
-		if !strings.Contains(text(leaf), mask) {
+		if !strings.Contains(document.Text(leaf), mask) {
 			return leaf
 		}
 		found := originals[leaf]
@@ -71,7 +73,7 @@ func unmasked(wanted, stored Object) (_ Object, err error) {
 
 // HideParameters removes the values of shovels and upstreams from a plan, for a user who may not read them.
 func (p *Plan) HideParameters() {
-	isHidden := func(o Object) bool { return o.Section == Parameters && !o.NeedsAdministrator() }
+	isHidden := func(o Object) bool { return o.Section == document.Parameters && !o.NeedsAdministrator() }
 	for i, s := range p.Steps {
 		if isHidden(s.Object) {
 			p.Steps[i] = Step{Action: s.Action, Object: s.with("value", Table{})}
@@ -94,7 +96,7 @@ func BlankPasswords(objects []Object) {
 		return leaf
 	}
 	for i, o := range objects {
-		if o.Section == Parameters {
+		if o.Section == document.Parameters {
 			objects[i] = o.with("value", mapLeaves(masked(o.Fields["value"]), blank))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"amqpd/internal/api"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/definitions/document"
 )
 
 // Export is the topology of one virtual host, as a node sends it to amqpd export.
@@ -53,11 +54,11 @@ func NewExport(objects []Object, defaultType string, isIdle func(Object) bool) *
 
 // isTemporary reports whether an object belongs to a connection, a session or a federation link, or ends with a restart.
 func (o Object) isTemporary() bool {
-	if o.Section != Queues && o.Section != Exchanges {
+	if o.Section != document.Queues && o.Section != document.Exchanges {
 		return o.isBrokersOwn()
 	}
 	_, ofLink := o.Table("arguments")["x-internal-purpose"]
-	isPrivate := o.Section == Queues && (api.IsPrivateQueue(o.Name()) || strings.HasPrefix(o.Name(), meta.RecoveredPrefix))
+	isPrivate := o.Section == document.Queues && (api.IsPrivateQueue(o.Name()) || strings.HasPrefix(o.Name(), meta.RecoveredPrefix))
 	return o.Fields["durable"] == false || o.Fields["auto_delete"] == true || o.isBrokersOwn() || ofLink || isPrivate
 }
 
@@ -70,10 +71,10 @@ func (o Object) brief(defaultType string) Object {
 			delete(o.Fields, f.name)
 		}
 	}
-	if o.Section == Queues && o.Text("type") == "classic" && cmp.Or(defaultType, "classic") == "classic" {
+	if o.Section == document.Queues && o.Text("type") == "classic" && cmp.Or(defaultType, "classic") == "classic" {
 		delete(o.Fields, "type")
 	}
-	if o.Section == Parameters {
+	if o.Section == document.Parameters {
 		o.Fields["value"] = masked(o.Fields["value"])
 	}
 	return o
@@ -102,10 +103,10 @@ func sorted(objects []Object) []Object {
 func (x *Export) Definitions() map[string][]Table {
 	file := map[string][]Table{}
 	for _, o := range x.Objects {
-		file[o.Section] = append(file[o.Section], table(escaped(o.Fields)))
+		file[o.Section] = append(file[o.Section], document.TableOf(escaped(o.Fields)))
 	}
 	if len(file) == 0 {
-		file[Queues] = []Table{} // Read refuses a file without any section
+		file[document.Queues] = []Table{} // Read refuses a file without any section
 	}
 	return file
 }
@@ -114,7 +115,7 @@ func (x *Export) Definitions() map[string][]Table {
 func (x *Export) WriteYAML(w io.Writer) error {
 	file, root := x.Definitions(), &yaml.Node{Kind: yaml.MappingNode}
 	for _, s := range sections {
-		items, has := file[s.name]
+		items, has := file[s.Name]
 		if !has {
 			continue
 		}
@@ -128,7 +129,7 @@ func (x *Export) WriteYAML(w io.Writer) error {
 			}
 			list.Content = append(list.Content, item)
 		}
-		root.Content = append(root.Content, scalarNode(s.name), list)
+		root.Content = append(root.Content, scalarNode(s.Name), list)
 	}
 	encoder := yaml.NewEncoder(w)
 	encoder.SetIndent(2)
