@@ -53,7 +53,6 @@ type testNode struct {
 	spreads     atomic.Int32                  // number of calls to Spread
 	everywhere  atomic.Uint64                 // result of AppliedEverywhere
 	applied     int                           // guarded by testCluster.turn: number of entries applied
-	hidden      []string                      // guarded by testCluster.mu: features that it does not see
 	changing    sync.Mutex                    // held during config.Changed, which expects one caller at a time
 	news        []byte                        // guarded by testCluster.mu
 	mu          sync.Mutex
@@ -186,8 +185,7 @@ func (n *testNode) Members() (list []cluster.Member) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i, other := range w.nodes {
-		features := slices.DeleteFunc(slices.Clone(other.config.Features), func(f string) bool { return slices.Contains(n.hidden, f) })
-		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Leader: i == 0, Present: true, News: other.news, Features: features})
+		list = append(list, cluster.Member{ID: other.config.ID, Name: other.config.Name, Self: other == n, Leader: i == 0, Present: true, News: other.news, Features: other.config.Features})
 	}
 	return list
 }

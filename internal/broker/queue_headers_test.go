@@ -31,11 +31,6 @@ func queuePolicy(d policy.Definition) meta.PutPolicy {
 	return meta.PutPolicy{Policy: meta.Policy{Vhost: "/", Name: "p", ApplyTo: "queues", Definition: d}}
 }
 
-// storedQueue returns the command with which an earlier release declared "q", without checking args.
-func storedQueue(b *Broker, args amqp.Table) meta.PutQueue {
-	return meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "q", Durable: true, Kind: "classic", Home: b.node.ID(), Arguments: args}}
-}
-
 // A message that some queues have already stored in memory is stored again for its key, and one that
 // is dropped holds no reference.
 func TestHeaders_TransientMessageInSeveralQueues(t *testing.T) {

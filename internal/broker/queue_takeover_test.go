@@ -397,15 +397,6 @@ func TestTakeover_CrashFlagsNothingUnseen(t *testing.T) {
 	k.bye()
 }
 
-// hideFeatures makes the node see the members without the named features, and with all others.
-func (b *Broker) hideFeatures(names ...string) {
-	n := b.cluster.(*testNode)
-	n.cluster.mu.Lock()
-	n.hidden = names
-	n.cluster.mu.Unlock()
-	b.node.ReadFeatures()
-}
-
 // A leader that hands over drops the settlements that come too late. They count although their channel has closed.
 func TestTakeover_RepeatsSettlementsOfClosedChannels(t *testing.T) {
 	t.Parallel()

@@ -3,8 +3,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -134,10 +132,7 @@ func hasCode(err error, code uint16) bool {
 
 func TestTable_SurvivesARestart(t *testing.T) {
 	t.Parallel()
-	o := Options{DataDir: t.TempDir(), HoldUpgrade: true} // otherwise the directory has the latest format from the start
-	if err := os.WriteFile(filepath.Join(o.DataDir, "FORMAT"), []byte("amqpd data directory, format 2\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	o := Options{DataDir: t.TempDir()}
 	b := open(t, o)
 	d := newDevice(t, b, "/", "one")
 	long := onTopic("z/"+strings.Repeat("x", 400), "long")
@@ -161,14 +156,6 @@ func TestTable_SurvivesARestart(t *testing.T) {
 	}
 	d.setState("", time.Time{})
 	d.hasState("")
-	text, _ := os.ReadFile(filepath.Join(o.DataDir, "FORMAT"))
-	var format int
-	if _, err := fmt.Sscanf(string(text), "amqpd data directory, format %d", &format); err != nil || format < 4 {
-		t.Errorf("an earlier release would open the directory and drop the table: %s", text)
-	}
-	if format > 4 && !inTestCluster() { // a new cluster is never held, and so has the latest format
-		t.Errorf("the table has raised the format further than it needs: %s", text)
-	}
 }
 
 func TestTable_DelayedWill(t *testing.T) {

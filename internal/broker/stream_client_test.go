@@ -26,11 +26,6 @@ func TestStream_ChunksOfAFrame(t *testing.T) {
 	checkChunksOfAFrame(t, "[128 256 132] [117 7 7 1] [508 515]")
 }
 
-// 0.5.0 does not split a chunk for the clients that would skip a sub-batch in it.
-func TestStream_EachSubBatchIsAloneBesideAnOlderNode(t *testing.T) {
-	t.Parallel()
-}
-
 // checkChunksOfAFrame stores a frame with two sub-batches. want has the sizes of its chunks, those of the pieces into
 // which they split, and the first offsets of the pieces for a reader that starts in the second sub-batch.
 func checkChunksOfAFrame(t *testing.T, want string) {
