@@ -17,8 +17,7 @@ const helpWidth = 100
 
 // examples open the help of the root command.
 const examples = `  amqpd                        # run a node: AMQP on :5672, the console on :15672
-  amqpd queue declare orders   # create a queue on the running node
-  amqpd ctl list_users         # run a command of rabbitmqctl`
+  amqpd queue declare orders   # create a queue on the running node`
 
 // commonSettings stands for all flags in the help of the root command.
 const commonSettings = `Common settings of a node ("amqpd help serve" explains all):
@@ -26,7 +25,7 @@ const commonSettings = `Common settings of a node ("amqpd help serve" explains a
 
 // commandGroups orders the commands in the help of the root command.
 var commandGroups = []struct{ title, names string }{
-	{"Queues and messages", "status queue exchange policy apply export publish consume trace"},
+	{"Queues and messages", "status queue exchange policy apply export publish consume trace undo"},
 	{"Operations", "events node ctl backup restore standby migrate check"},
 	{"Setup", "serve config context help"},
 }

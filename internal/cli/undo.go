@@ -25,8 +25,8 @@ import (
 const undoHelp = `Bring back what a purge, a deletion or a lowered limit has removed. The bin keeps that for a day.
 
 Without an ID, the command lists the bin, newest first: all virtual hosts, unless --vhost names one.
-With an ID, it asks, declares what was deleted, and puts the messages back behind those that the queue
-has now. What finds no room stays in the bin, so you can repeat the command. --forget erases instead.`
+With an ID, it asks, declares what was deleted, and puts the messages back behind those that the
+queue has now. What finds no room stays in the bin, so you can repeat the command.`
 
 // undoPause is the time between two looks at the progress of an undo.
 const undoPause = 500 * time.Millisecond

@@ -54,6 +54,7 @@ var manualSections = map[string]string{
 	"recovered":           "run/recovery#a-lost-node-has-returned-what-are-the-amqpdrecovered-queues",
 	"missing_dlx":         "use/ttl-and-dead-letters#messages-do-not-arrive-in-the-dead-letter-queue",
 	"letters_without_dlx": "reference/dead-letters#when-you-remove-the-dead-letter-exchange",
+	"letters_in_bin":      "use/ttl-and-dead-letters#messages-do-not-arrive-in-the-dead-letter-queue",
 	"letters_stuck":       "use/ttl-and-dead-letters#messages-do-not-arrive-in-the-dead-letter-queue",
 	"transfer_paused":     "reference/http-api#transfers",
 	"queue_full":          onLengthLimits,
