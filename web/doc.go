@@ -11,7 +11,8 @@
 // A page gets its data with usePoll, which chooses between polling and live updates (core/live.js) and
 // skips objects that are being deleted (core/deletion.js). That data may be old, so the broker checks what the
 // person saw: a form for an object uses useEdit (ui/edit.js), and a question about a loss uses confirmLoss
-// (ui/loss.js). A message that is copied, saved or published stays in its exact form (domain/exact.js).
+// (ui/loss.js). withBin (ui/bin.js) makes a question say whether its action can be undone.
+// A message that is copied, saved or published stays in its exact form (domain/exact.js).
 //
 //	browser ── GET / ─► Handler ─► static/            this package
 //	   ├────── GET /manual/… ──► the manual, as HTML  manual.go
