@@ -229,6 +229,19 @@ func TestBin_IsEmptiedByAnAlarmByItsTimeAndOnRequest(t *testing.T) {
 	}
 }
 
+func TestBin_KeepsARemovalForItsWholeTime(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{BinTime: time.Minute}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", nil)
+		fillQueue(k, "q", 10, persistent)
+		call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+		elapse(59 * time.Second)
+		onlyRemoval(t, b, api.Purged, 10)
+		elapse(3 * time.Second)
+		wantEmptyBin(t, b)
+	})
+}
+
 func TestBin_LoweredLimit(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{BinTime: day})
