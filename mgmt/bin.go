@@ -23,7 +23,7 @@ var binInputs = []input{
 }
 
 var undoInputs = []input{
-	{name: "to", kind: "string", doc: "A queue for the messages, which is declared if it is missing; default: where they came from"},
+	{name: "to", kind: "string", doc: "A queue for the messages, or a stream for those of a stream, which is declared if it is missing; default: where they came from"},
 	{name: "vhost", kind: "string", doc: "The virtual host of that queue; default: the removal's own"},
 }
 
@@ -32,7 +32,7 @@ var removalSchema = resourceSchema{
 	shown: []input{
 		{name: "id", kind: "string", doc: "Names the removal on every node", required: true},
 		{name: "reason", kind: "string", doc: "purged, discarded, deleted, limit-lowered, dead-letters or undefined", required: true},
-		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, exchange or vhost", required: true},
+		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, stream, exchange or vhost", required: true},
 		{name: "vhost", kind: "string", doc: "The virtual host, or empty if it is not known", required: true},
 		{name: "queue", kind: "string", doc: "The name of the queue or delayed exchange, or empty", required: true},
 		{name: "messages", kind: "integer", doc: "The messages that an undo would return", required: true},

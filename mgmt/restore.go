@@ -41,7 +41,7 @@ func getRestore(c *call) error {
 	}
 	return c.item(obj(
 		m("links_paused", boolean(view.Restoring())),
-		m("holds", encoded(append([]meta.Hold{}, view.Holds()...))),
+		m("holds", encoded(append([]meta.Hold{}, view.RestoreHolds()...))),
 		m("loaded", encoded(append([]broker.Loaded{}, c.s.broker.Loaded()...))),
 		m("move", encoded(move)),
 		m("largest_block", integer(c.s.largestBlock())),

@@ -267,7 +267,7 @@ func (s *Store) SetKeeper(keep Keeper) { s.recovered.keep = keep }
 // RecoveryDone ends recovery. It drops the unclaimed queues with their entries, and lets the compactor
 // clean up the files that were kept for recovery.
 func (s *Store) RecoveryDone() {
-	for _, queue := range s.unclaimed() {
+	for _, queue := range s.Unclaimed() {
 		var ps []Pos
 		isKept := s.recovered.keep != nil
 		s.RecoveredEach(queue, func(some []Entry) {
@@ -298,8 +298,15 @@ func (s *Store) RecoveryDone() {
 	k.nudge()
 }
 
-// unclaimed returns the recovered queues that the caller has not claimed.
-func (s *Store) unclaimed() []uint64 {
+// Disclaim takes back the claim of a caller that has only looked at a queue's entries. It may be called only before RecoveryDone.
+func (s *Store) Disclaim(queue uint64) {
+	s.recovered.mu.Lock()
+	defer s.recovered.mu.Unlock()
+	delete(s.recovered.taken, queue)
+}
+
+// Unclaimed returns the recovered queues that the caller has not claimed. It may be called only before RecoveryDone.
+func (s *Store) Unclaimed() []uint64 {
 	s.recovered.mu.Lock()
 	defer s.recovered.mu.Unlock()
 	s.index.mu.Lock()

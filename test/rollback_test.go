@@ -52,6 +52,7 @@ var sinceRelease = map[string]decision{
 	"bin-list":      {harmless: "the service stores nothing"},
 	"bin-give-back": {heldBy: "FeatureBin"},
 	"bin-return":    {heldBy: "FeatureBin"},
+	"bin-stream":    {heldBy: "FeatureBin"},
 	"bin-forget":    {heldBy: "FeatureBin"},
 
 	"internal_imported_lineage": {harmless: "the release keeps, and never exports, a global parameter with that prefix"},

@@ -23,6 +23,7 @@ const (
 	RemovedQueue    RemovedKind = "queue"
 	RemovedExchange RemovedKind = "exchange" // a delayed exchange
 	RemovedVhost    RemovedKind = "vhost"
+	RemovedStream   RemovedKind = "stream" // its permissions are those of a queue
 )
 
 // Removal is an item of GET /api/bin.

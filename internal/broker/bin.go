@@ -83,7 +83,9 @@ func (h binHost) queueOf(to bin.Target) (*queueRef, error) {
 	switch {
 	case r == nil:
 		return nil, fmt.Errorf("%s does not exist", what)
-	case r.stream != nil:
+	case r.stream == nil && to.Kind == api.RemovedStream:
+		return nil, fmt.Errorf("%s is a queue now, so choose a stream for the messages", r.resource())
+	case r.stream != nil && to.Kind != api.RemovedStream:
 		return nil, fmt.Errorf("%s is a stream, so choose a queue for the messages", what)
 	case r.def.Load().Exclusive:
 		return nil, fmt.Errorf("%s is exclusive to a connection, so choose another queue for the messages", what)

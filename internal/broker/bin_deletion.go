@@ -46,7 +46,11 @@ func (b *Broker) beginDeletions(c *applied, removed *meta.Objects, todo *followU
 	begin := func(q *localQueue) string {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return q.beginDeletion(c.who, c.before, slices.Contains(removed.Vhosts, q.vhost.name)).ID()
+		withVhost := slices.Contains(removed.Vhosts, q.vhost.name)
+		if q.led != nil {
+			return q.beginStreamDeletion(c.who, c.before, withVhost)
+		}
+		return q.beginDeletion(c.who, c.before, withVhost).ID()
 	}
 	for _, d := range removed.Queues {
 		if v := b.vhost(d.Vhost); v != nil {

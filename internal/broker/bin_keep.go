@@ -13,6 +13,7 @@ type removals struct {
 	trim     *bin.Fill
 	trimming bool // the queue is dropping messages for a lowered limit; trim is nil if the bin has no room for those
 	deletion *bin.Fill
+	stream   *bin.Record // of a deleted stream whose replica the bin is to keep
 }
 
 // useRemovals returns q.removals, which it creates if necessary. REQUIRES mu.

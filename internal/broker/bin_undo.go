@@ -46,6 +46,9 @@ func (b *Broker) binAccess(u BinUser) *binAccess {
 
 // may returns an error unless the user has some permissions on a name.
 func (a *binAccess) may(vhost string, kind api.RemovedKind, name string, rights ...auth.Access) error {
+	if kind == api.RemovedStream {
+		kind = api.RemovedQueue
+	}
 	agent, known := a.agents[vhost]
 	if !known {
 		agent, _ = a.Agent(vhost)
@@ -86,6 +89,7 @@ type removal struct {
 	api.Removal
 	record      bin.Record
 	definitions [][]byte
+	streams     []string // the names of those whose replicas are kept
 	missing     []string // the nodes that did not answer
 }
 
@@ -111,6 +115,7 @@ func (a *binAccess) collect(id string) (byID map[string]*removal, missing []stri
 			r.At = slices.MaxFunc([]time.Time{r.At, wall(s.Last)}, time.Time.Compare)
 			r.Until = slices.MinFunc([]time.Time{r.Until, wall(s.Until)}, time.Time.Compare)
 			r.Nodes, r.definitions = append(r.Nodes, node), append(r.definitions, s.Declares...)
+			r.streams = append(r.streams, s.Streams...)
 			if len(s.Permissions) > 0 {
 				r.record.Permissions = s.Permissions
 			}
@@ -176,6 +181,7 @@ func (b *Broker) ForgetRemoval(u BinUser, id string) (messages int64, err error)
 		}
 		messages += n
 	}
+	b.endSpentHolds()
 	if silent := r.silentNodes(); silent != "" {
 		return messages, peer.Unavailable(silent)
 	}
@@ -211,7 +217,13 @@ func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest)
 	if err != nil {
 		return done, err
 	}
-	if err := b.declareAgain(u.Who, vhost, commands); err != nil {
+	err = b.withStreamsHeld(r, vhost, to.To, func() error {
+		if to.To != "" {
+			return a.declareOther(r, vhost, to.To)
+		}
+		return b.declareAgain(u.Who, vhost, commands)
+	})
+	if err != nil {
 		return done, err
 	}
 	v, exists := b.state.View().Vhost(vhost)
@@ -260,13 +272,13 @@ func (a *binAccess) toDeclare(r *removal, vhost string, to UndoRequest) (command
 	case to.To != "" && r.Kind == api.RemovedVhost:
 		return nil, nil, amqp.PreconditionFailed(0, "the messages of a virtual host return to their own queues, and cannot go to one other queue")
 	case to.To == "" && r.Reason == api.Undefined:
-		return nil, nil, amqp.PreconditionFailed(0, "the queue of these messages is not known, so name a queue for them")
+		return nil, nil, amqp.PreconditionFailed(0, "the %s of these messages is not known, so name a %[1]s for them", r.Kind)
 	case to.To == "" && vhost != r.Vhost:
 		return nil, nil, amqp.PreconditionFailed(0, "another virtual host needs the name of a queue for the messages")
 	case !vhostExists && r.Kind != api.RemovedVhost:
 		return nil, nil, amqp.PreconditionFailed(0, "vhost '%s' does not exist: undo its deletion first, or name a queue in another virtual host", vhost)
 	case to.To != "":
-		return nil, nil, a.prepareOtherQueue(r, vhost, to.To)
+		return nil, nil, a.may(vhost, api.RemovedQueue, to.To, configure, write)
 	}
 	commands, skipped, err = bin.Missing(r.definitions, view)
 	if err == nil && a.hasItsVhost(&r.record) {
@@ -297,15 +309,16 @@ func (c *conn) mayDeclareAgain(commands []meta.Command) error {
 	return nil
 }
 
-// prepareOtherQueue checks the user's rights for a queue that is to get a removal's messages, and declares it if it is missing.
-func (a *binAccess) prepareOtherQueue(r *removal, vhost, name string) error {
-	if err := a.may(vhost, api.RemovedQueue, name, configure, write); err != nil {
-		return err
-	}
+// declareOther declares the queue or stream that is to get a removal's messages, if it is missing.
+func (a *binAccess) declareOther(r *removal, vhost, name string) error {
 	if _, exists := a.b.state.View().Queue(vhost, name); exists {
 		return nil
 	}
-	_, err := a.agents[vhost].DeclareQueue(amqp.QueueDeclare{Queue: name, Durable: true})
+	declare := amqp.QueueDeclare{Queue: name, Durable: true}
+	if r.Kind == api.RemovedStream {
+		declare.Arguments = amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("stream")}}
+	}
+	_, err := a.agents[vhost].DeclareQueue(declare)
 	return err
 }
 

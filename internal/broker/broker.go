@@ -278,6 +278,7 @@ func (b *Broker) startWatchers() {
 	b.life.background.Go(b.watchSpill)
 	b.bin.Measure()
 	b.life.background.Go(func() { b.bin.Run(b.life.done) })
+	b.life.background.Go(b.watchUndoHolds)
 	b.life.background.Go(b.tenants.Run)
 }
 

@@ -211,13 +211,13 @@ func (b *Broker) undefined(last map[uint64]uint64) map[uint64]uint64 {
 	for id, number := range b.mirrors.known {
 		ids[number] = id
 	}
-	lost := map[uint64]uint64{}
+	lost, inBin := map[uint64]uint64{}, b.bin.Replicas()
 	for _, number := range b.store.Found() {
 		id, other := ids[number]
 		if !other {
 			id = number
 		}
-		if id > last[meta.Era(id)] && id < firstNumber {
+		if id > last[meta.Era(id)] && id < firstNumber && !inBin[number] {
 			lost[id] = number
 		}
 	}

@@ -100,6 +100,7 @@ func (b *Broker) startAll() {
 	for v := range b.state.View().Vhosts() {
 		b.startVhost(t, v.Name, progress)
 	}
+	undefined.ClaimStreams(b.streams.set.Load())
 	b.streams.set.Load().RecoveryDone()
 	b.store.RecoveryDone()
 	undefined.Done()

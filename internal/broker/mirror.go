@@ -123,7 +123,13 @@ func (m *mirrors) loadNumber(key string, value []byte) error {
 
 // recoverNumbers makes sure that no store number from an earlier run is used again.
 func (m *mirrors) recoverNumbers() {
-	dropped := m.b.store.Dropped()
+	inBin := m.b.bin.Replicas()
+	for id, number := range m.known {
+		if inBin[number] {
+			m.known[id] = 0
+		}
+	}
+	dropped := slices.AppendSeq(m.b.store.Dropped(), maps.Keys(inBin))
 	for _, id := range dropped { // possibly dropped while this was a single node
 		if _, has := m.known[id]; !has {
 			m.known[id] = 0

@@ -562,7 +562,7 @@ func (q *localQueue) remove(t *batch) (ready int, consumers []*consumer) {
 	}
 	q.dropRemains(t, rest)
 	if q.led != nil {
-		q.led.log.Delete()
+		q.dropStream(t)
 	}
 	q.endRemovals()
 	q.endLeader(t)

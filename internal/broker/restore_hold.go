@@ -118,7 +118,7 @@ func (b *Broker) Release(who Actor, restore string) error {
 	if err != nil {
 		return err
 	}
-	all := b.state.View().Holds()
+	all := b.state.View().RestoreHolds()
 	covered := map[string]bool{}
 	for _, h := range all {
 		covered[h.Vhost] = covered[h.Vhost] || (h.Restore == restore && h.Queue == "")
@@ -126,18 +126,15 @@ func (b *Broker) Release(who Actor, restore string) error {
 	return b.endHolds(who, slices.DeleteFunc(all, func(h meta.Hold) bool { return h.Restore != restore && !covered[h.Vhost] }))
 }
 
-// GiveUpRestores lets clients and links into whatever unfinished restores are holding.
+// GiveUpRestores lets clients and links into whatever unfinished restores and undos are holding.
 func (b *Broker) GiveUpRestores(who Actor) error {
 	err := b.node.CatchUp()
 	if err != nil {
 		return err
 	}
-	list := b.state.View().Holds()
-	if len(list) == 0 {
-		return nil
-	}
-	err = b.endHolds(who, list)
-	if err != nil {
+	view := b.state.View()
+	err = b.endHolds(who, view.Holds())
+	if err != nil || len(view.RestoreHolds()) == 0 {
 		return err
 	}
 	return b.EndRestore(who, nil)
@@ -308,7 +305,7 @@ func (h *holds) unfinished(bool) (left int) {
 
 // report reminds the operator of a node that starts during an unfinished restore.
 func (h *holds) report() {
-	list := h.b.state.View().Holds()
+	list := h.b.state.View().RestoreHolds()
 	if len(list) > 0 {
 		h.b.log.Warn("a restore is unfinished: repeat it, or give it up with 'amqpd standby reopen'", slog.String("holds", fmt.Sprint(list[:min(len(list), 10)])))
 	}

@@ -198,7 +198,7 @@ func (u *undoer) erase(c *call, r *api.Removal) error {
 func (u *undoer) undo(c *call, r *api.Removal) error {
 	switch {
 	case u.to == "" && r.Reason == api.Undefined:
-		return errors.New("the queue of these messages is not known, so name one with --to")
+		return fmt.Errorf("the %s of these messages is not known, so name one with --to", r.Kind)
 	case u.to != "" && r.Kind == api.RemovedVhost:
 		return errors.New("the messages of a virtual host return to their own queues, so the command cannot obey --to")
 	}
@@ -228,15 +228,21 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 
 func (u *undoer) plan(r *api.Removal) plan {
 	p := plan{question: "Undo the removal?", preview: r}
-	if u.to == "" {
+	switch {
+	case u.to == "":
 		p.effects = append(p.effects, "This brings back "+binnotes.Contents(r)+".")
-	} else {
+	case r.Kind == api.RemovedStream:
+		p.effects = append(p.effects, fmt.Sprintf("The bin has %s. The messages go to the stream %q, which is declared if it is missing.", binnotes.Contents(r), u.to))
+	default:
 		p.effects = append(p.effects, fmt.Sprintf("The bin has %s. The messages go to the queue %q, which is declared if it is missing.", binnotes.Contents(r), u.to))
+	}
+	if r.Kind == api.RemovedStream && r.Messages > 0 {
+		p.effects = append(p.effects, "The messages keep their offsets, so the stream refuses publishes until all are back.")
 	}
 	if r.Incomplete {
 		p.effects = append(p.effects, "A failure interrupted the removal, so the bin has only some of its messages.")
 	}
-	if r.Messages > 0 {
+	if r.Messages > 0 && r.Kind != api.RemovedStream {
 		p.losses = append(p.losses, "Consumers will get these messages, even those that an application has sent again since.")
 	}
 	if r.VhostReplaced {

@@ -68,6 +68,7 @@ type Log struct {
 	jumps      uint32 // offset jumps that the placement has counted
 	retention  Retention
 	configured bool     // Configure was called
+	frozen     bool     // Freeze was called
 	oversized  *segment // see noteOversized
 	watchers   []*Watcher
 

@@ -37,7 +37,7 @@ func (r Retention) segmentBytes() int64 {
 func (l *Log) Configure(r Retention) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.retention != r {
+	if l.retention != r && !l.frozen {
 		l.noteOversized(r)
 		l.retention = r
 		if len(l.segments) > 1 {

@@ -44,7 +44,7 @@ type Snapshot struct {
 
 // Check returns all findings, the most urgent first.
 func Check(s *Snapshot) []Finding {
-	all := slices.Concat(ofClosure(s), ofHolds(s), ofRefusals(s.Refusals, s.Now), ofLimits(s.Limits, s.Date), ofSigns(s.Nodes, s.Now),
+	all := slices.Concat(ofClosure(s), ofHolds(s), ofUndoHolds(s), ofRefusals(s.Refusals, s.Now), ofLimits(s.Limits, s.Date), ofSigns(s.Nodes, s.Now),
 		ofCluster(s), ofNodes(s), ofUsage(s), ofLinks(s.Links), ofUnroutable(s), ofWebhooks(s.Nodes), ofBackups(s), ofStandbys(s),
 		ofTransfers(s.Transfers, s.Now))
 	for q := range s.Queues {

@@ -20,6 +20,7 @@ var (
 
 // The kinds that are about the cluster and its nodes.
 var (
+	kindUndoing     = kind("undoing", "cluster", 123, "Unfinished undos", "undoing")
 	kindRestoring   = kind("restoring", "cluster", 122, "Unfinished restores", "restoring")
 	kindClosed      = kind("closed", "cluster", 121, "Closed to clients", "closed")
 	kindNoMajority  = kind("no_majority", "cluster", 120, "No majority", "no majority")

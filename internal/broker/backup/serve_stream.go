@@ -182,3 +182,46 @@ func streamNeed(l *stream.Log, held *archive.StreamMark) int64 {
 	}
 	return int64(l.Between(min(held.Next, now.NextOffset), now.NextOffset)) * (now.Bytes / int64(max(now.Messages, 1)))
 }
+
+// ErrNoBoundary means that an offset at which a copy ends is not between two chunks of the original.
+var ErrNoBoundary = errors.New("the copy does not end where a chunk of the original ends")
+
+// StreamBlock is the next piece of a stream for its copy, in the form that a restore takes.
+type StreamBlock struct {
+	Data              []byte
+	Messages, Damaged int64
+	IsLast            bool // it has the sequences, the stored offsets and the end
+}
+
+// BlockAfter returns the block that continues a copy which ends at an offset. Nothing may be appended to l any more. The block
+// also has the records that l has not committed.
+func BlockAfter(l *stream.Log, end uint64) (block StreamBlock, err error) {
+	from := OfStream(0, "", l, nil).stream
+	from.isWaiting = true
+	reader := from.read(max(end, 1) - 1)
+	defer reader.done()
+	add := func(it archive.Item) { block.Data = it.Append(block.Data) }
+	continues := end == 0 || end == from.end
+	for next := end; len(block.Data) < blockBytes && !block.IsLast; {
+		chunk, err := reader.next()
+		if err != nil {
+			return block, err
+		}
+		continues = continues || (chunk != nil && (chunk.First() == end || chunk.Next() == end))
+		switch {
+		case !continues:
+			return block, ErrNoBoundary
+		case chunk == nil:
+			block.Damaged += int64(l.Between(next, from.end))
+			block.IsLast = true
+			from.addTail(add)
+		case chunk.First() >= end:
+			messages := chunk.Next() - chunk.First()
+			block.Damaged += int64(l.Between(next, chunk.First()))
+			block.Messages += int64(messages)
+			next, chunk = chunk.Next(), chunk.WithoutForgotten(from.sequences, from.offsets)
+			add(archive.Item{Kind: archive.Chunk, Value: messages, Data: chunk.Postponed(steady.StampLag(chunk.Time()))})
+		}
+	}
+	return block, nil
+}

@@ -22,6 +22,11 @@ type Host interface {
 	LeaderOf(to Target) (node string, err error)
 	// Return adds messages to a target that this node leads, in order, and waits until they are as safe as confirmed ones.
 	Return(to Target, list []archive.Message) Outcome
+	// FillStream adds a block to a stream that this node leads, if the stream is in the state that the step expects. It waits until
+	// the block is as safe as a confirmed message. For a step without a block it only returns the state.
+	FillStream(step StreamStep) StreamState
+	// OpenStream ends the hold that the undo of a removal has on a stream.
+	OpenStream(to Target, removal string) error
 }
 
 // Bin is the bin of one node. It is safe for concurrent use.
@@ -42,13 +47,14 @@ type Bin struct {
 
 // removal is this node's share of a removal. Bin.mu guards all fields but undoing.
 type removal struct {
-	id      string
-	parts   []*part // never shrinks, so that an undo can name a part by its index
-	byName  map[Target]*part
-	used    usage
-	last    int64 // the time of its newest messages
-	undos   int   // calls of GiveBack that have not returned
-	dropped bool  // it is no longer in Bin.removals
+	id           string
+	parts        []*part // never shrinks, so that an undo can name a part by its index
+	byName       map[Target]*part
+	used         usage
+	last         int64 // the time of its newest messages
+	undos        int   // calls of GiveBack that have not returned
+	copyingUntil int64 // until this time an undo counts as copying a stream of the removal
+	dropped      bool  // it is no longer in Bin.removals
 
 	undoing sync.Mutex // held during a call of GiveBack
 }
@@ -58,6 +64,7 @@ type part struct {
 	Record
 	of     *removal
 	blocks []*block // oldest first
+	files  files    // in place of blocks, or nil
 	used   usage
 	stored store.Entry // of the record; its Seq is 0 while the record is only in memory
 
@@ -71,7 +78,8 @@ type part struct {
 type usage struct {
 	messages  int64
 	transient int64 // those of the messages that are not in the log
-	bodies    int64 // bytes of their bodies
+	inFiles   int64 // those of the messages that are in files of their own
+	bodies    int64 // bytes of their bodies, or of those files
 	records   int64 // bytes of records
 	memory    int64 // bytes of records and packed entries
 }
@@ -79,11 +87,12 @@ type usage struct {
 // messageOverhead stands for the bytes that a message has on disk besides its body, which an entry does not know.
 const messageOverhead = 128
 
-func (u usage) onDisk() int64 { return u.bodies + u.messages*messageOverhead + u.records }
+func (u usage) onDisk() int64 { return u.bodies + (u.messages-u.inFiles)*messageOverhead + u.records }
 
 func (u *usage) add(v usage, sign int64) {
 	u.messages += sign * v.messages
 	u.transient += sign * v.transient
+	u.inFiles += sign * v.inFiles
 	u.bodies += sign * v.bodies
 	u.records += sign * v.records
 	u.memory += sign * v.memory
@@ -123,7 +132,7 @@ func (b *Bin) partFor(r *Record) *part {
 // isSpent reports whether the removal has nothing left that an undo could bring back. REQUIRES Bin.mu.
 func (x *removal) isSpent() bool {
 	return x.used.messages == 0 && x.undos == 0 && !slices.ContainsFunc(x.parts, func(p *part) bool {
-		return p.isFilling() || (p.hasDefinitions() && !p.undone)
+		return p.isFilling() || p.files != nil || (p.hasDefinitions() && !p.undone)
 	})
 }
 
@@ -148,25 +157,32 @@ func (b *Bin) unlist(x *removal) bool {
 	return true
 }
 
-// erase settles and releases all that an unlisted removal has. The records go last, so that a crash leaves no block without one.
+// erase settles and releases all that an unlisted removal has.
 func (b *Bin) erase(x *removal) {
 	for _, p := range x.parts {
-		b.mu.Lock()
-		blocks := slices.Clone(p.blocks)
-		b.mu.Unlock()
-		for _, k := range blocks {
-			b.takeFrom(p, k, everyEntry)
-		}
-		b.mu.Lock()
-		record, notes := p.stored, []uint64{p.doubt.note}
-		for _, f := range p.fills {
-			notes = append(notes, f.note)
-		}
-		b.mu.Unlock()
-		b.settle(append(notes, record.Seq)...)
-		if record.Seq != 0 {
-			b.store.Release(record.Pos)
-		}
+		b.erasePart(p)
+	}
+}
+
+// erasePart settles and releases all that a part has. The record goes last, so that a crash leaves no block without one.
+func (b *Bin) erasePart(p *part) {
+	b.eraseFiles(p)
+	b.mu.Lock()
+	blocks := slices.Clone(p.blocks)
+	b.mu.Unlock()
+	for _, k := range blocks {
+		b.takeFrom(p, k, everyEntry)
+	}
+	b.mu.Lock()
+	record, notes := p.stored, []uint64{p.doubt.note}
+	p.stored, p.doubt = store.Entry{}, doubt{}
+	for _, f := range p.fills {
+		notes = append(notes, f.note)
+	}
+	b.mu.Unlock()
+	b.settle(append(notes, record.Seq)...)
+	if record.Seq != 0 {
+		b.store.Release(record.Pos)
 	}
 }
 
@@ -196,6 +212,8 @@ type Share struct {
 	Incomplete      bool  // a failure has interrupted the removal, and some of its messages did not reach the bin
 	// Declares has the definitions of all parts. Only Find returns them.
 	Declares [][]byte
+	// Streams names the streams whose replicas the node keeps. Only Find returns them.
+	Streams []string
 }
 
 // share describes a removal. REQUIRES mu.
@@ -243,6 +261,9 @@ func (b *Bin) Find(id string) []Share {
 	for _, p := range x.parts {
 		s.Declares = append(s.Declares, p.Definitions)
 		s.Permissions = append(s.Permissions, p.Permissions...)
+		if p.replica() != nil {
+			s.Streams = append(s.Streams, p.Name)
+		}
 	}
 	return []Share{s}
 }

@@ -42,6 +42,8 @@ func DiskRoom(free, limit, total int64) int64 {
 	return room
 }
 
+func (l Bounds) takesRemovals() bool { return l.Time > 0 }
+
 func (l Bounds) allow(u usage) bool { return u.onDisk() <= l.Disk && u.memory <= l.Memory }
 
 // isOverBounds reports whether something must be evicted. REQUIRES mu.
@@ -119,7 +121,7 @@ func (b *Bin) enforce() {
 		}
 		b.dropIfSpent(x)
 	}
-	for _, c := range chooseEvicted(b.candidates(), bounds) {
+	for _, c := range chooseEvicted(b.candidates(now), bounds) {
 		b.evict(c.removal)
 	}
 }
@@ -188,7 +190,7 @@ type candidate struct {
 }
 
 // candidates returns all removals if some must go, and otherwise none.
-func (b *Bin) candidates() (all []candidate) {
+func (b *Bin) candidates(now int64) (all []candidate) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.removals) <= maxRemovals && b.bounds.allow(b.used) {
@@ -196,6 +198,9 @@ func (b *Bin) candidates() (all []candidate) {
 	}
 	all = make([]candidate, 0, len(b.removals))
 	for _, x := range b.removals {
+		if now < x.copyingUntil && b.bounds.Disk > 0 { // the copy takes the room, and the undo is about to free as much
+			continue
+		}
 		first := x.parts[0]
 		all = append(all, candidate{removal: x, id: x.id, used: x.used, at: first.At, vhost: first.Vhost, isLetters: first.Reason == api.DeadLetters})
 	}

@@ -7,6 +7,8 @@
 // has one part for each queue whose messages it has taken, so only the removal of a virtual host has several parts. A part has
 // a Record, which says who removed what and when, and a list of blocks. A block has the entries of one step of the removal.
 //
+// A part may have files instead of blocks (files.go). Those of a deleted stream are its leader's replica (stream.go).
+//
 // # References
 //
 // No message body is copied. For each message the bin takes a reference of its own, and writes an entry of its own to the

@@ -38,16 +38,24 @@ func (b *Bin) Begin(r Record, expected Size) *Fill { return b.BeginDeletion(r, e
 func (b *Bin) BeginDeletion(r Record, expected Size, source uint64) *Fill {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.bounds.Time == 0 {
-		return nil
-	}
-	if b.store.Tight() || !b.bounds.allow(expected.usage()) {
-		b.noteNotKept(&r, expected.Messages)
+	if !b.admits(&r, expected.usage()) {
 		return nil
 	}
 	f := &Fill{b: b, p: b.partFor(&r), expected: expected, source: source, isOpen: true}
 	f.p.fills = append(f.p.fills, f)
 	return f
+}
+
+// admits reports whether the bin is on, and large enough for a new removal. REQUIRES mu.
+func (b *Bin) admits(r *Record, expected usage) bool {
+	if !b.bounds.takesRemovals() {
+		return false
+	}
+	fits := !b.store.Tight() && b.bounds.allow(expected)
+	if !fits {
+		b.noteNotKept(r, expected.messages)
+	}
+	return fits
 }
 
 // ID returns the removal's ID, or "" for a nil Fill.

@@ -31,7 +31,7 @@ const (
 // leftMeanwhile is the problem of an undo that cannot know whether all messages have returned.
 const leftMeanwhile = "the removal has left the bin meanwhile: somebody else has undone or forgotten it, or the node needed the room"
 
-// Target names a queue or a delayed exchange.
+// Target names a queue, a stream or a delayed exchange.
 type Target struct {
 	Vhost string
 	Birth uint64 // of the virtual host, as the user was checked against it
@@ -49,7 +49,7 @@ type Outcome struct {
 // doubt says which of a part's messages an interrupted step may have returned.
 type doubt struct {
 	note uint64 // 0 if the part is not in the store
-	upTo uint64 // a sequence number, or 0
+	upTo uint64 // a sequence number, or 0; for a stream the StreamState.Mark of the copy that an undo has begun
 }
 
 // Request asks a node to go on with its share of an undo.
@@ -126,6 +126,9 @@ type undo struct {
 // giveBack returns a part's messages, and reports whether the undo is finished with that part.
 func (u *undo) giveBack(p *part) bool {
 	b := u.b
+	if p.Kind == api.RemovedStream {
+		return u.giveBackStream(p)
+	}
 	for progressed := time.Now(); ; {
 		entries, isFilling := u.peek(p)
 		outcome := Outcome{}

@@ -17,7 +17,7 @@ import (
 //	record   recordEntry                 its message is the Record as JSON
 //	block    blockNote    the record     the next Due numbers are the block's messages; Expiry is the time of the block
 //	fill     fillNote     the record     Due is the number of expected messages, and Expiry the source of a deletion
-//	doubt    doubtNote    the record     messages up to the number Due may have returned to a queue already
+//	doubt    doubtNote    the record     messages up to the number Due may have returned to a queue already; for a stream see stream.go
 //
 // A block's note says how many messages follow it. So if damage takes away a note, its messages do not pass to the block before
 // it, which may belong to another virtual host. A transient message has a number but no entry. A removal of only such messages
@@ -43,7 +43,7 @@ func (b *Bin) write(g *store.Group, p *part, f *Fill, k *block, entries []store.
 	isTransient := func(e store.Entry) bool { return e.Pos.Transient() }
 	isLogged := slices.ContainsFunc(entries, func(e store.Entry) bool { return !isTransient(e) })
 	var head []store.Entry
-	if p.stored.Seq == 0 && (isLogged || p.hasDefinitions()) {
+	if p.stored.Seq == 0 && (isLogged || p.hasDefinitions() || p.replica() != nil) {
 		text, _ := json.Marshal(&p.Record) // it has only strings and numbers
 		p.stored = store.Entry{Seq: b.number(), Pos: g.PutDurable(text, nil, nil), Size: uint32(len(text)), Group: recordEntry}
 		head = append(head, p.stored)

@@ -76,6 +76,9 @@ type Record struct {
 	// Stale means that another node may have delivered or kept the same messages, so they return flagged as redelivered.
 	Stale bool `json:",omitempty"`
 
+	// Replica is the store's number of a deleted stream's replica, or 0 if the stream never had a message.
+	Replica uint64 `json:",omitempty"`
+
 	// Definitions has the commands that declare the object again; see definitions.go.
 	Definitions []byte `json:",omitempty"`
 	// Permissions are those of a virtual host. An undo only reports them, because a name may be another user's by then.

@@ -14,6 +14,7 @@ const (
 	serviceGiveBack = "bin-give-back"
 	serviceReturn   = "bin-return"
 	serviceForget   = "bin-forget"
+	serviceStream   = "bin-stream"
 
 	listTimeout = 5 * time.Second
 	// workTimeout covers one step with the largest message, on a slow disk.
@@ -31,6 +32,7 @@ func (b *Bin) Serve() {
 	peer.Answer(b.node, serviceList, listTimeout, b.listOrFind)
 	peer.Answer(b.node, serviceGiveBack, workTimeout, b.GiveBack)
 	peer.Answer(b.node, serviceReturn, workTimeout, func(r returnRequest) Outcome { return b.host.Return(r.To, r.Messages) })
+	peer.Answer(b.node, serviceStream, workTimeout, b.host.FillStream)
 	peer.Answer(b.node, serviceForget, workTimeout, b.Forget)
 }
 
@@ -88,4 +90,20 @@ func (b *Bin) returnTo(leader string, to Target, list []archive.Message) Outcome
 		return Outcome{Unknown: true, Problem: fmt.Sprintf("node '%s', which leads '%s', did not answer: %v", b.node.NameOf(leader), to.Name, err)}
 	}
 	return outcome
+}
+
+// FillStreamOnLeader is Host.FillStream on the node that leads the step's stream.
+func (b *Bin) FillStreamOnLeader(step StreamStep) StreamState {
+	leader, err := b.host.LeaderOf(step.To)
+	if err != nil {
+		return StreamState{Problem: err.Error()}
+	}
+	if leader == b.node.ID() {
+		return b.host.FillStream(step)
+	}
+	state, err := peer.AskWhileUp[StreamState](b.node, leader, serviceStream, workTimeout, step)
+	if err != nil {
+		return StreamState{Problem: fmt.Sprintf("node '%s', which leads '%s', did not answer: %v", b.node.NameOf(leader), step.To.Name, err)}
+	}
+	return state
 }

@@ -42,7 +42,7 @@ func (p *part) verify(next uint64) error {
 			messages++
 		}
 	}
-	if messages != p.used.messages {
+	if messages != p.used.messages-p.used.inFiles {
 		return fmt.Errorf("%q counts %d messages, but has %d", p.Name, p.used.messages, messages)
 	}
 	return nil

@@ -53,7 +53,7 @@ func Contents(r *api.Removal) string {
 	case r.Reason == api.DeadLetters:
 		return fmt.Sprintf("%s of %q that no queue took", terminal.Counted(r.Messages, "dead letter"), r.Queue)
 	case r.Queue == "":
-		return messages + " whose queue is not known"
+		return fmt.Sprintf("%s whose %s is not known", messages, r.Kind)
 	}
 	return fmt.Sprintf("%s %s from %q", messages, r.Reason, r.Queue)
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 )
 
@@ -36,7 +37,21 @@ type Hold struct {
 	// Foreign means that another cluster has written the archive. A restore that continues could not tell otherwise,
 	// because its first attempt may have given the target the archive's cluster ID.
 	Foreign bool `json:"foreign,omitempty"`
+
+	// Undo is set if no restore holds the stream, but the undo of a deletion. Restore is then a random text, which tells this hold
+	// from an earlier one of the same undo.
+	Undo UndoHold `json:"undo,omitzero"`
 }
+
+// UndoHold says which stream in the bin is being copied to a held stream.
+type UndoHold struct {
+	Removal string `json:"removal"` // its ID
+	Stream  string `json:"stream"`  // the name that the stream had
+	Until   int64  `json:"until"`   // when the removal leaves the bin at the latest, in Unix milliseconds
+}
+
+// IsOfUndo reports whether the hold is that of an undo, and not of a restore.
+func (h Hold) IsOfUndo() bool { return h.Undo.Removal != "" }
 
 func holdName(vhost, queue string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q%q", vhost, queue))
@@ -83,6 +98,16 @@ func (v *View) Holds() (holds []Hold) {
 		}
 	}
 	return holds
+}
+
+// RestoreHolds returns the holds of restores.
+func (v *View) RestoreHolds() []Hold { return slices.DeleteFunc(v.Holds(), Hold.IsOfUndo) }
+
+// HoldOf returns the hold of a queue.
+func (v *View) HoldOf(vhost, queue string) (h Hold, isHeld bool) {
+	p, isHeld := v.globals.get(holdName(vhost, queue))
+	isHeld = isHeld && json.Unmarshal(p.Value, &h) == nil
+	return h, isHeld
 }
 
 // HasHolds reports whether anything is held.

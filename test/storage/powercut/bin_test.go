@@ -2,8 +2,6 @@ package powercut
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"sync"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -12,7 +10,6 @@ import (
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/plumbing/disk"
-	"amqpd/internal/plumbing/testseed"
 	"amqpd/internal/policy"
 	"amqpd/store"
 	"amqpd/test/internal/must"
@@ -22,18 +19,8 @@ import (
 // the bin has must bring back every message, and nothing else may hold a reference.
 func TestPowerCut_Bin(t *testing.T) {
 	const messages = 40
-	files, random := disk.NewMemoryFS(), rand.New(rand.NewPCG(testseed.Value(), 0))
-	var mu sync.Mutex
-	var images []*disk.MemoryFS
-	isArmed := false
-	n, err := start(t, &disk.FaultyFS{FS: files, Before: func(op disk.Op) error {
-		mu.Lock()
-		defer mu.Unlock()
-		if isArmed && op.Kind.Changes() {
-			images = append(images, files.Crash(func(int) int { return 0 }), files.Crash(random.IntN))
-		}
-		return nil
-	}}, store.SyncAlways)
+	cut := newImager()
+	n, err := start(t, cut.drive(), store.SyncAlways)
 	must.OK(t, err)
 	c, ch := n.channel()
 	_, err = ch.QueueDeclare("q", true, false, false, false, nil)
@@ -43,9 +30,7 @@ func TestPowerCut_Bin(t *testing.T) {
 		must.OK(t, ch.Publish("", "q", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%0500d", i)}))
 	}
 	must.OK(t, ch.TxCommit())
-	mu.Lock()
-	isArmed = true
-	mu.Unlock()
+	cut.arm()
 	limit := meta.Policy{Vhost: "/", Name: "limit", Pattern: "q", ApplyTo: "queues", Definition: policy.Definition{"max-length": int64(5)}}
 	for _, mistake := range []func() error{
 		func() error { return withoutCount(ch.QueuePurge("q", false)) },
@@ -60,8 +45,8 @@ func TestPowerCut_Bin(t *testing.T) {
 	}
 	_ = c.Close() // it has ended with its virtual host
 	n.stop()
-	t.Logf("%d images", len(images))
-	for i, image := range images {
+	t.Logf("%d images", len(cut.images))
+	for i, image := range cut.images {
 		checkBinImage(t, i, image, messages)
 	}
 }
@@ -74,7 +59,7 @@ var binOperator = broker.Actor{Operator: true}
 func (n *node) undoAll() int {
 	n.t.Helper()
 	_ = n.Apply(meta.DeletePolicy{Vhost: "/", Name: "limit"}) // there may be none
-	u := broker.BinUser{Who: binOperator, Administrator: true, Agent: func(vhost string) (*broker.Agent, error) { return n.As(binOperator, vhost) }}
+	u := n.administrator()
 	list, _ := n.Removals(u)
 	for _, r := range list {
 		var to broker.UndoRequest

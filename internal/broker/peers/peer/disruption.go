@@ -32,7 +32,7 @@ func (n *Node) WatchDisruptions() {
 
 // LastDisruption returns when the last disruption ended. That is now during one, and the zero time if there was none.
 func (n *Node) LastDisruption() time.Time {
-	ongoing := n.AnyNodeSilent() || n.View().Closed() || n.View().HasHolds()
+	ongoing := n.AnyNodeSilent() || n.View().Closed() || len(n.View().RestoreHolds()) > 0
 	d := &n.disruption
 	d.mu.Lock()
 	defer d.mu.Unlock()

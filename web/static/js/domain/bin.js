@@ -5,7 +5,7 @@ import { plural } from '../core/format.js';
  * @typedef {object} Removal
  * @property {string} id
  * @property {string} reason purged, discarded, deleted, limit-lowered, dead-letters or undefined
- * @property {string} kind queue, exchange or vhost
+ * @property {string} kind queue, stream, exchange or vhost
  * @property {string} vhost
  * @property {string} queue the name of the queue or exchange, or ''
  * @property {number} messages
@@ -27,7 +27,7 @@ export function contentsOf(r) {
   if (r.reason === 'deleted') return `the deleted ${r.kind} “${r.queue}” with ${messages}`;
   if (r.reason === 'limit-lowered') return `${messages} that a lowered limit dropped from “${r.queue}”`;
   if (r.reason === 'dead-letters') return `${plural(r.messages, 'dead letter')} of “${r.queue}” that no queue took`;
-  return r.queue ? `${messages} ${r.reason} from “${r.queue}”` : `${messages} whose queue is not known`;
+  return r.queue ? `${messages} ${r.reason} from “${r.queue}”` : `${messages} whose ${r.kind} is not known`;
 }
 
 /**
@@ -36,7 +36,7 @@ export function contentsOf(r) {
  */
 export function reasonOf(r) {
   if (r.reason === 'deleted') return `deleted ${r.kind === 'vhost' ? 'virtual host' : r.kind}`;
-  return r.reason === 'undefined' ? 'queue unknown' : r.reason.replace('-', ' ');
+  return r.reason === 'undefined' ? `${r.kind} unknown` : r.reason.replace('-', ' ');
 }
 
 /**
@@ -51,6 +51,13 @@ export function warningsOf(r, elsewhere) {
       && 'Fix the queue’s dead-letter exchange or its binding first. Otherwise these messages end in the bin again.',
     !elsewhere && r.reason === 'limit-lowered'
       && 'Raise the queue’s limit first. Only the messages that fit return, and the others stay in the bin.',
+    r.kind === 'stream' && r.messages > 0 && 'The messages keep their offsets, so the stream refuses publishes until all are back.',
     r.incomplete && 'A failure interrupted the removal, so the bin has only some of its messages.',
   ].filter(Boolean);
 }
+
+/**
+ * Names what can take a removal's messages in place of their origin.
+ * @param {Removal} r
+ */
+export const targetOf = (r) => (r.kind === 'stream' ? 'stream' : 'queue');

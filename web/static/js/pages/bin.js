@@ -1,7 +1,7 @@
 /** The removals that can be undone. */
 import { html } from '../core/dom.js';
 import { bytes, count, span, time } from '../core/format.js';
-import { contentsOf, reasonOf } from '../domain/bin.js';
+import { contentsOf, reasonOf, targetOf } from '../domain/bin.js';
 import { Page, Badge, Card, Empty, Loaded, Note } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { useScope } from '../ui/shell.js';
@@ -18,7 +18,7 @@ function Actions({ removal: r }) {
   return html`
     <div class="row own-line">
       ${r.reason !== 'undefined' && button('Undo', () => undoRemoval(r))}
-      ${r.kind !== 'vhost' && r.messages > 0 && button('Undo to another queue', () => undoRemoval(r, true))}
+      ${r.kind !== 'vhost' && r.messages > 0 && button(`Undo to another ${targetOf(r)}`, () => undoRemoval(r, true))}
       ${button('Forget', () => forgetRemoval(r))}
     </div>`;
 }

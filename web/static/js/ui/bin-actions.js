@@ -3,7 +3,7 @@ import { html, useState } from '../core/dom.js';
 import { at, post, request } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
-import { contentsOf, warningsOf } from '../domain/bin.js';
+import { contentsOf, targetOf, warningsOf } from '../domain/bin.js';
 import { Note } from './parts.js';
 import { Field, Form, useForm } from './forms.js';
 import { useVhosts } from './choices.js';
@@ -61,7 +61,7 @@ function UndoDialog({ removal: r, elsewhere, done }) {
     if (hasMoreToSay) setOutcome(undone);
     else done(true);
   };
-  const question = elsewhere ? 'Undo to another queue' : 'Undo the removal?';
+  const question = elsewhere ? `Undo to another ${targetOf(r)}` : 'Undo the removal?';
   const cancel = html`
     <button type="button" class="btn" onClick=${() => done(false)}>${running ? 'Close' : 'Cancel'}</button>
     <span class="muted" role="status">${running && 'Undoing …'}</span>`;
@@ -71,11 +71,12 @@ function UndoDialog({ removal: r, elsewhere, done }) {
         <${Form} send=${send} button="Bring back" extra=${cancel} cols=${false}>
           <p class="break">
             ${`This brings back ${contentsOf(r)}${r.vhost && r.kind !== 'vhost' ? `, of the virtual host “${r.vhost}”` : ''}. `}
-            ${r.messages > 0 && 'Consumers will get the messages, even those that an application has sent again since.'}
+            ${r.messages > 0 && r.kind !== 'stream' && 'Consumers will get the messages, even those that an application has sent again since.'}
           </p>
           ${warningsOf(r, elsewhere).map((text) => html`<${Note} key=${text} tone="warn">${text}<//>`)}
           ${elsewhere && html`
-            <${Field} label="Queue for the messages" value=${target.to} set=${on('to')} required hint="It is declared if it is missing." />
+            <${Field} label=${r.kind === 'stream' ? 'Stream for the messages' : 'Queue for the messages'} value=${target.to} set=${on('to')}
+              required hint="It is declared if it is missing." />
             <${Field} label="In virtual host" value=${target.vhost} set=${on('vhost')} required list=${vhosts} />`}
         <//>`}
     <//>`;
