@@ -31,8 +31,8 @@ var removalSchema = resourceSchema{
 	name: "Removal",
 	shown: []input{
 		{name: "id", kind: "string", doc: "Names the removal on every node", required: true},
-		{name: "reason", kind: "string", doc: "purged, discarded, deleted, limit-lowered, dead-letters or undefined", required: true},
-		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, stream, exchange or vhost", required: true},
+		{name: "reason", kind: "string", doc: "purged, discarded, deleted, limit-lowered, dead-letters, reset or undefined", required: true},
+		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, stream, exchange, vhost or directory", required: true},
 		{name: "vhost", kind: "string", doc: "The virtual host, or empty if it is not known", required: true},
 		{name: "queue", kind: "string", doc: "The name of the queue or delayed exchange, or empty", required: true},
 		{name: "messages", kind: "integer", doc: "The messages that an undo would return", required: true},
@@ -43,6 +43,7 @@ var removalSchema = resourceSchema{
 		{name: "nodes", kind: "array", doc: "The nodes that keep it"},
 		{name: "incomplete", kind: "boolean", doc: "Whether a failure has kept some of its messages from reaching the bin"},
 		{name: "vhost_replaced", kind: "boolean", doc: "Whether the name of its virtual host now belongs to a new one"},
+		{name: "steps", kind: "array", doc: "Only for the directory of a reset: the commands that bring its messages back"},
 	},
 	list: []string{"GET /api/bin"},
 }

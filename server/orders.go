@@ -34,16 +34,18 @@ func (p *process) handleOrder(o *control.Order, signals <-chan os.Signal) error 
 	c, what := p.settings.InEffect(), o.What
 	switch {
 	case what == controlsocket.JoinCluster:
-		return p.join(c, o.Node)
+		return p.join(c, o)
 	case what == controlsocket.StopApp && !p.halted:
 		p.log.Info("stopping the broker as requested by a command")
 		p.member, p.others = p.node.Membership()
 		p.yield()
-		return p.stop()
+		err := p.stop()
+		p.isBlank = err == nil && p.node.IsBlank()
+		return err
 	case what == controlsocket.StartApp && p.halted:
 		return p.startAgain(c, signals)
 	case what == controlsocket.Reset, what == controlsocket.ForceReset:
-		return p.reset(c, what == controlsocket.ForceReset)
+		return p.reset(c, o)
 	}
 	return nil // already in the requested state
 }
@@ -61,6 +63,7 @@ func (p *process) yield() {
 // broker.
 func (p *process) startAgain(c *config.Config, signals <-chan os.Signal) error {
 	err := p.start(c, signals)
+	p.isBlank = p.isBlank && err != nil
 	if errors.Is(err, cluster.ErrLate) {
 		others, _, _ := joinTargets(&c.Cluster, c.DataDir) // the failed start has just read the same file
 		return fmt.Errorf("%w\nStart the other members (this node looks at %s) and run start_app again. "+
@@ -71,13 +74,13 @@ func (p *process) startAgain(c *config.Config, signals <-chan os.Signal) error {
 	return err
 }
 
-// reset deletes all data of the stopped broker. Unless forced, it first has the other members remove
-// the node from the cluster.
-func (p *process) reset(c *config.Config, forced bool) error {
+// reset moves all data of the stopped broker to the bin, or deletes it. Unless the order is force_reset, it first has the other
+// members remove the node from the cluster.
+func (p *process) reset(c *config.Config, o *control.Order) error {
 	if !p.halted {
 		return errRuns
 	}
-	if p.others > 0 && !forced {
+	if p.others > 0 && o.What != controlsocket.ForceReset {
 		if p.api == nil {
 			return errors.New("this node has not reached its cluster since it started, so it cannot leave it\nforce_reset resets it anyway, and loses any data that only this node has")
 		}
@@ -88,11 +91,19 @@ func (p *process) reset(c *config.Config, forced bool) error {
 		}
 	}
 	p.member, p.others = "", 0
-	p.log.Warn("deleting all data as requested by a command", "data_dir", c.DataDir)
+	p.log.Warn("clearing the data directory as requested by a command", "data_dir", c.DataDir)
 	if err := removeJoin(c.DataDir); err != nil {
 		return err
 	}
-	return broker.Reset(c.DataDir)
+	note, err := broker.Reset(p.brokerOptions(c), p.isBlank)
+	if err != nil {
+		return err
+	}
+	if note != "" {
+		p.log.Warn("the node is reset", "old_data", note)
+	}
+	o.Note, p.isBlank = note, true
+	return nil
 }
 
 // requestDeparture passes the API's action depart to the goroutine that runs the node.
@@ -132,7 +143,8 @@ const joinTimeout = 5 * time.Second
 // join makes the broker's next start, in this process or a later one, join the cluster of another
 // node, which must use the same cluster port. As in RabbitMQ, this node is reset first, unless it is
 // already in that cluster.
-func (p *process) join(c *config.Config, node string) error {
+func (p *process) join(c *config.Config, o *control.Order) error {
+	node := o.Node
 	_, port, err := net.SplitHostPort(c.Cluster.Listen)
 	if err != nil {
 		return errors.New("this node was started without --cluster-listen and --cluster-secret, which it needs to be in a cluster; " +
@@ -152,7 +164,7 @@ func (p *process) join(c *config.Config, node string) error {
 	if theirs != "" && theirs == p.member {
 		return nil
 	}
-	if err := p.reset(c, false); err != nil {
+	if err := p.reset(c, o); err != nil {
 		return err
 	}
 	return writeJoin(c.DataDir, address)

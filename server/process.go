@@ -49,6 +49,8 @@ type node interface {
 	Announce(protocol string, a net.Addr)
 	// Withdraw removes an address from that list.
 	Withdraw(a net.Addr)
+	// IsBlank reports whether the node has no data that a reset would lose. It also works after Stop.
+	IsBlank() bool
 	// Refusals returns the table in which refused clients are counted.
 	Refusals() *refusal.Table
 	// Stop notifies the clients, waits for them until ctx is done, and closes the store. No confirmed
@@ -117,6 +119,7 @@ type process struct {
 	departures chan func(error)    // requests to depart; see requestDeparture
 	halted     bool                // the broker is stopped but the process is running
 	member     string              // the cluster's ID when the broker was stopped, or ""
+	isBlank    bool                // the stopped broker is known to have no data that a reset would lose
 	others     int                 // the number of other members of that cluster
 	ready      string              // the listeners' addresses, for the ready line
 	log        *slog.Logger

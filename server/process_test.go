@@ -95,6 +95,9 @@ func (f *fakeNode) Definitions() *meta.View { return nil }
 
 func (f *fakeNode) Membership() (string, int) { return "", 0 }
 
+// IsBlank returns true.
+func (f *fakeNode) IsBlank() bool { return true }
+
 // Yield does nothing.
 func (f *fakeNode) Yield(context.Context) error { return nil }
 

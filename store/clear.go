@@ -11,8 +11,11 @@ import (
 )
 
 // clearName is the marker file of a Clear in progress. It lists the additional subdirectories to
-// delete.
-const clearName = "clear"
+// delete, and the folder of a Keep after keepPrefix.
+const (
+	clearName  = "clear"
+	keepPrefix = "keep:"
+)
 
 // HistoryDir is the subdirectory of a data directory for files that may be lost. The store does not
 // read it.
@@ -22,11 +25,16 @@ const HistoryDir = "history"
 // start. No process may have the directory open. If Clear is interrupted by a crash, the next Open
 // completes it.
 func Clear(fsys disk.FS, dir string, subdirs ...string) error {
+	return clearAs(fsys, dir, subdirs)
+}
+
+// clearAs writes the marker with some lines, and does what they say.
+func clearAs(fsys disk.FS, dir string, lines []string) error {
 	lock, err := lockDir(fsys, dir)
 	if err != nil {
 		return err
 	}
-	err = writeWhole(fsys, dir, clearName, []byte(strings.Join(subdirs, "\n")))
+	err = writeWhole(fsys, dir, clearName, []byte(strings.Join(lines, "\n")))
 	if err == nil {
 		err = finishClear(fsys, dir)
 	}
@@ -43,7 +51,14 @@ func finishClear(fsys disk.FS, dir string) error {
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
-	for _, subdir := range append(strings.Fields(string(text)), HistoryDir, StreamsDir, logDirName) {
+	list, folder, isKept := strings.Cut(string(text), keepPrefix)
+	subdirs := append(strings.Fields(list), StreamsDir, logDirName)
+	if isKept {
+		if err := moveData(fsys, dir, KeptPath(dir, folder), subdirs); err != nil {
+			return err
+		}
+	}
+	for _, subdir := range append(subdirs, HistoryDir) {
 		if err := clearSubdir(fsys, filepath.Join(dir, subdir)); err != nil {
 			return err
 		}

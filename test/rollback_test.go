@@ -52,6 +52,7 @@ var sinceRelease = map[string]decision{
 	"bin-list":      {harmless: "the service stores nothing"},
 	"bin-give-back": {heldBy: "FeatureBin"},
 	"bin-return":    {heldBy: "FeatureBin"},
+	"bin":           {harmless: "the release ignores that folder of the data directory"},
 	"bin-stream":    {heldBy: "FeatureBin"},
 	"bin-forget":    {heldBy: "FeatureBin"},
 

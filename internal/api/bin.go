@@ -12,6 +12,7 @@ const (
 	Deleted      RemovalReason = "deleted"       // their queue, stream, delayed exchange or virtual host was deleted
 	LimitLowered RemovalReason = "limit-lowered" // a new length limit has dropped them at once
 	DeadLetters  RemovalReason = "dead-letters"  // they are dead letters that no queue took
+	Reset        RemovalReason = "reset"         // their node was reset, or has joined another cluster
 	Undefined    RemovalReason = "undefined"     // a starting node had them, but their queue no longer exists
 )
 
@@ -23,7 +24,9 @@ const (
 	RemovedQueue    RemovedKind = "queue"
 	RemovedExchange RemovedKind = "exchange" // a delayed exchange
 	RemovedVhost    RemovedKind = "vhost"
-	RemovedStream   RemovedKind = "stream" // its permissions are those of a queue
+	// RemovedDirectory is the data directory that a node had before a reset. Its messages are not counted.
+	RemovedDirectory RemovedKind = "directory"
+	RemovedStream    RemovedKind = "stream" // its permissions are those of a queue
 )
 
 // Removal is an item of GET /api/bin.
@@ -46,6 +49,8 @@ type Removal struct {
 	Incomplete bool `json:"incomplete"`
 	// VhostReplaced means that the virtual host was deleted since, and that its name now belongs to a new one.
 	VhostReplaced bool `json:"vhost_replaced"`
+	// Steps is set for a directory, which no undo can bring back. Its lines say how to get the messages out of that directory.
+	Steps []string `json:"steps,omitempty"`
 }
 
 // Undone is the result of POST /api/bin/{id}/undo.

@@ -42,6 +42,7 @@ const (
 func (b *Broker) openBin() {
 	b.bin = bin.Open(b.node, binHost{b}, b.store)
 	b.binFormat.Store(b.store.HasLatestFormat())
+	b.addKeptDirectories()
 }
 
 // binHost implements bin.Host.
@@ -51,7 +52,7 @@ func (h binHost) Now() int64 { return h.b.clock() }
 
 func (h binHost) Bounds() bin.Bounds {
 	b := h.b
-	bounds := bin.Bounds{Time: b.BinTime().Milliseconds(), Memory: int64(budget.Fit(binMemory, binMemoryShare))}
+	bounds := bin.Bounds{Time: b.options.Load().BinTime.Milliseconds(), Held: b.BinTime() == 0, Memory: int64(budget.Fit(binMemory, binMemoryShare))}
 	own, since := b.alarms.Own()
 	bounds.NoTransient = own&alarm.Memory != 0
 	if bounds.NoTransient && time.Since(since) >= alarmGrace {

@@ -105,6 +105,7 @@ func (a *binAccess) collect(id string) (byID map[string]*removal, missing []stri
 				_, nameExists := a.b.state.View().Vhost(s.Vhost)
 				r = &removal{record: s.Record, missing: missing, Removal: api.Removal{
 					ID: s.ID, Reason: s.Reason, Kind: s.Kind, Vhost: s.Vhost, Queue: s.Name, At: wall(s.Last), Until: wall(s.Until),
+					Steps:         s.Steps,
 					VhostReplaced: s.Vhost != "" && nameExists && !a.hasItsVhost(&s.Record),
 				}}
 				byID[s.ID] = r
@@ -269,6 +270,8 @@ func (a *binAccess) toDeclare(r *removal, vhost string, to UndoRequest) (command
 	view := a.b.state.View()
 	_, vhostExists := view.Vhost(vhost)
 	switch {
+	case r.Kind == api.RemovedDirectory:
+		return nil, nil, amqp.PreconditionFailed(0, "a data directory cannot return to a running node; the list of the bin has the steps that bring its messages back")
 	case to.To != "" && r.Kind == api.RemovedVhost:
 		return nil, nil, amqp.PreconditionFailed(0, "the messages of a virtual host return to their own queues, and cannot go to one other queue")
 	case to.To == "" && r.Reason == api.Undefined:

@@ -32,9 +32,6 @@ func (b *Broker) consensusDir() string { return filepath.Join(b.initial.DataDir,
 
 const consensusName = "consensus"
 
-// Reset deletes all broker data in a data directory, which must not be in use.
-func Reset(dataDir string) error { return store.Clear(disk.SystemFS{}, dataDir, consensusName) }
-
 // ForceBoot lets a stopped cluster member start without the others; see cluster.ForceBoot.
 func ForceBoot(dataDir string) error {
 	return cluster.ForceBoot(disk.SystemFS{}, filepath.Join(dataDir, consensusName))

@@ -50,7 +50,7 @@ func undoCommand() *cobra.Command {
   amqpd undo 3f9c2a71b0de --forget               # erase it now`,
 	}
 	cmd.Flags().StringVar(&u.queue, "queue", "", "list only the removals of the queue with this `name`")
-	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue`, which is declared if it is missing")
+	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue` or stream, which is declared if it is missing")
 	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal, so that nobody can undo it")
 	newCommand(u.addFlags(cmd), u.run)
 	vhost := cmd.Flags().Lookup("vhost")
@@ -156,7 +156,11 @@ func printRemovals(c *call, removals []api.Removal) {
 		if r.VhostReplaced {
 			vhost += " (former)"
 		}
-		table.Add(r.ID, binnotes.Clock(r.At), what, vhost, cmp.Or(r.Queue, "-"), terminal.Number(r.Messages), cmp.Or(r.User, "-"), binnotes.Clock(r.Until))
+		name, messages := cmp.Or(r.Queue, "-"), terminal.Number(r.Messages)
+		if r.Kind == api.RemovedDirectory {
+			what, name, messages = "reset node", strings.Join(r.Nodes, ", "), "-"
+		}
+		table.Add(r.ID, binnotes.Clock(r.At), what, vhost, name, messages, cmp.Or(r.User, "-"), binnotes.Clock(r.Until))
 	}
 	table.Print(c.out)
 }
@@ -197,6 +201,8 @@ func (u *undoer) erase(c *call, r *api.Removal) error {
 
 func (u *undoer) undo(c *call, r *api.Removal) error {
 	switch {
+	case r.Kind == api.RemovedDirectory:
+		return u.showSteps(c, r)
 	case u.to == "" && r.Reason == api.Undefined:
 		return fmt.Errorf("the %s of these messages is not known, so name one with --to", r.Kind)
 	case u.to != "" && r.Kind == api.RemovedVhost:
@@ -222,6 +228,21 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 		return fmt.Errorf("the undo is not complete: %s. The same command continues from there", shortfall)
 	case shortfall != "":
 		return fmt.Errorf("the undo is not complete: %s", shortfall)
+	}
+	return nil
+}
+
+// showSteps is undo for a data directory.
+func (u *undoer) showSteps(c *call, r *api.Removal) error {
+	if u.to != "" {
+		return errors.New("a data directory cannot go to a queue, so the command cannot obey --to")
+	}
+	if c.json {
+		return c.printJSON(r)
+	}
+	c.say("Nothing has changed: a running node cannot take back %s. These steps bring the messages back:", binnotes.Contents(r))
+	for _, step := range r.Steps {
+		fmt.Fprintln(c.out, terminal.Printable(step))
 	}
 	return nil
 }

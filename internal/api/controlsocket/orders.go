@@ -19,3 +19,6 @@ const (
 
 // Orders lists all orders.
 var Orders = []string{Stop, StopApp, StartApp, Reset, ForceReset, JoinCluster}
+
+// NoteHeader, in the response to an order, says what the bin has kept of the data that the order has removed.
+const NoteHeader = "Amqpd-Note"

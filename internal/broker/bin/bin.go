@@ -242,7 +242,7 @@ func (b *Bin) List() []Share {
 	list := make([]Share, 0, len(b.removals))
 	for _, x := range b.removals {
 		s := b.share(x)
-		if s.Messages > 0 || s.hasDefinitions() || s.InVhost {
+		if s.Messages > 0 || s.hasDefinitions() || s.InVhost || x.parts[0].files != nil {
 			list = append(list, s)
 		}
 	}

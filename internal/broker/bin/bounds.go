@@ -14,6 +14,8 @@ import (
 type Bounds struct {
 	Time         int64 // milliseconds for which a removal stays
 	Disk, Memory int64 // bytes
+	// Held is set during a held upgrade. The bin then takes no removal, because the last release could not load the records.
+	Held bool
 	// NoTransient is set during a memory alarm, because transient messages take memory.
 	NoTransient bool
 }
@@ -42,7 +44,7 @@ func DiskRoom(free, limit, total int64) int64 {
 	return room
 }
 
-func (l Bounds) takesRemovals() bool { return l.Time > 0 }
+func (l Bounds) takesRemovals() bool { return l.Time > 0 && !l.Held }
 
 func (l Bounds) allow(u usage) bool { return u.onDisk() <= l.Disk && u.memory <= l.Memory }
 
@@ -89,7 +91,7 @@ func (b *Bin) Run(done <-chan struct{}) {
 func (b *Bin) pause() time.Duration {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.used.messages == 0 || b.bounds.Disk >= fastestWrites {
+	if b.used.messages+b.used.bodies == 0 || b.bounds.Disk >= fastestWrites {
 		return tick.Until(time.Second)
 	}
 	return max(time.Duration(b.bounds.Disk)*time.Second/fastestWrites, shortestPause)

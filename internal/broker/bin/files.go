@@ -30,3 +30,15 @@ func (b *Bin) eraseFiles(p *part) {
 		content.erase()
 	}
 }
+
+// directory implements files for the data that the node had before a reset.
+type directory func()
+
+func (d directory) erase() { d() }
+
+// AddDirectory lists the data that the node had before a reset. The bin stores nothing about it, so each start adds it again.
+func (b *Bin) AddDirectory(r Record, bytes int64, erase func()) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.attach(b.partFor(&r), directory(erase), Size{Bodies: bytes})
+}

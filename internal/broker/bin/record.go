@@ -79,6 +79,9 @@ type Record struct {
 	// Replica is the store's number of a deleted stream's replica, or 0 if the stream never had a message.
 	Replica uint64 `json:",omitempty"`
 
+	// Steps is as in api.Removal.
+	Steps []string `json:",omitempty"`
+
 	// Definitions has the commands that declare the object again; see definitions.go.
 	Definitions []byte `json:",omitempty"`
 	// Permissions are those of a virtual host. An undo only reports them, because a name may be another user's by then.
@@ -98,4 +101,10 @@ func NewID() string { return IDOf(rand.Text()) }
 func IDOf(facts ...any) string {
 	sum := sha256.Sum256(fmt.Appendln(nil, facts...))
 	return hex.EncodeToString(sum[:idBytes])
+}
+
+// IsID reports whether a text has the form of an ID.
+func IsID(text string) bool {
+	decoded, err := hex.DecodeString(text)
+	return err == nil && len(decoded) == idBytes
 }

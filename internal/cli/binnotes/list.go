@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 	"time"
 
 	"amqpd/internal/api"
@@ -44,6 +45,8 @@ func List(ctx context.Context, node *nodeclient.Client, scope Scope) (l Listing,
 func Contents(r *api.Removal) string {
 	messages := terminal.Counted(r.Messages, "message")
 	switch {
+	case r.Kind == api.RemovedDirectory:
+		return fmt.Sprintf("the data that %s had before its reset", strings.Join(r.Nodes, ", "))
 	case r.Kind == api.RemovedVhost:
 		return fmt.Sprintf("the deleted virtual host %q with %s", r.Vhost, messages)
 	case r.Reason == api.Deleted:

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"net/http"
 	"net/url"
 	"os"
 	"strconv"
@@ -15,6 +17,7 @@ import (
 	"amqpd/internal/api/controlsocket"
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/broker"
+	"amqpd/internal/plumbing/terminal"
 	"amqpd/internal/rabbitmq"
 )
 
@@ -39,7 +42,12 @@ func (c *call) orderAbout(what, node string) error {
 	if c.node.Dir == "" && !c.node.ViaCookie {
 		return fail(exitUnavailable, only, c.command.name(), c.node.Node)
 	}
-	return c.post(controlsocket.OrderPath+what+"?node="+url.QueryEscape(node), nil)
+	var answer nodeclient.WithHeader
+	err := c.node.do(c.ctx, http.MethodPost, controlsocket.OrderPath+what+"?node="+url.QueryEscape(node), nil, &answer)
+	if note := answer.Header.Get(controlsocket.NoteHeader); note != "" && c.tellsOfBin() {
+		fmt.Fprintln(c.Err, terminal.Printable(note))
+	}
+	return err
 }
 
 // ping implements rabbitmqctl ping.

@@ -41,6 +41,7 @@ type Server struct {
 type Order struct {
 	What string // one of controlsocket.Orders
 	Node string // the other node, for orders that name one
+	Note string // for the person who gave the order; set it before Reply
 	done chan error
 }
 
@@ -128,13 +129,16 @@ func (c *Server) SetBooting(booting bool) {
 
 // order passes an order to the process and responds when it is done.
 func (c *Server) order(w http.ResponseWriter, r *http.Request, what string) {
-	o := &Order{what, r.URL.Query().Get("node"), make(chan error, 1)}
+	o := &Order{What: what, Node: r.URL.Query().Get("node"), done: make(chan error, 1)}
 	var err error
 	select {
 	case c.orders <- o:
 		err = <-o.done
 	case <-r.Context().Done():
 		return
+	}
+	if o.Note != "" {
+		w.Header().Set(controlsocket.NoteHeader, o.Note)
 	}
 	if err != nil {
 		w.WriteHeader(http.StatusConflict)

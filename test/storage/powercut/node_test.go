@@ -28,9 +28,14 @@ type node struct {
 
 // start opens a broker on a disk.
 func start(t testing.TB, drive disk.FS, sync store.SyncMode) (*node, error) {
+	return startIn(t, drive, "data", sync)
+}
+
+// startIn is start for any data directory.
+func startIn(t testing.TB, drive disk.FS, dir string, sync store.SyncMode) (*node, error) {
 	b, err := broker.Open(broker.Options{
 		BinTime:  time.Hour,
-		NodeName: "amqpd@test", DataDir: "data", FS: drive, Sync: sync, SegmentSize: segmentSize, LoopbackUsers: []string{},
+		NodeName: "amqpd@test", DataDir: dir, FS: drive, Sync: sync, SegmentSize: segmentSize, LoopbackUsers: []string{},
 		PasswordHashing: meta.HashSHA256, HandshakeTimeout: timeout, // a cheap hash: the test logs in once per image
 	})
 	if err != nil {

@@ -4,8 +4,8 @@ import { plural } from '../core/format.js';
 /**
  * @typedef {object} Removal
  * @property {string} id
- * @property {string} reason purged, discarded, deleted, limit-lowered, dead-letters or undefined
- * @property {string} kind queue, stream, exchange or vhost
+ * @property {string} reason purged, discarded, deleted, limit-lowered, dead-letters, reset or undefined
+ * @property {string} kind queue, stream, exchange, vhost or directory
  * @property {string} vhost
  * @property {string} queue the name of the queue or exchange, or ''
  * @property {number} messages
@@ -15,6 +15,8 @@ import { plural } from '../core/format.js';
  * @property {string} until
  * @property {boolean} incomplete
  * @property {boolean} vhost_replaced
+ * @property {string[]} nodes
+ * @property {string[]} [steps] for a directory, the commands that bring its messages back
  */
 
 /**
@@ -23,6 +25,7 @@ import { plural } from '../core/format.js';
  */
 export function contentsOf(r) {
   const messages = plural(r.messages, 'message');
+  if (r.kind === 'directory') return `the data that ${r.nodes.join(', ')} had before its reset`;
   if (r.kind === 'vhost') return `the deleted virtual host “${r.vhost}” with ${messages}`;
   if (r.reason === 'deleted') return `the deleted ${r.kind} “${r.queue}” with ${messages}`;
   if (r.reason === 'limit-lowered') return `${messages} that a lowered limit dropped from “${r.queue}”`;

@@ -26,7 +26,7 @@ function Actions({ removal: r }) {
 const columns = [
   {
     id: 'name', label: 'Name', by: (r) => r.queue || r.vhost,
-    cell: (r) => html`<span class="strong break">${r.queue || r.vhost || 'Unknown'}</span><span class="sub">${r.id}</span>`,
+    cell: (r) => html`<span class="strong break">${r.kind === 'directory' ? r.nodes.join(', ') : r.queue || r.vhost || 'Unknown'}</span><span class="sub">${r.id}</span>`,
   },
   {
     id: 'vhost', label: 'Virtual host', by: (r) => r.vhost,
@@ -36,7 +36,7 @@ const columns = [
     id: 'what', label: 'What', by: reasonOf,
     cell: (r) => html`${reasonOf(r)} ${r.incomplete && html`<${Badge} tone="warn">partly kept<//>`}${r.user && html`<span class="sub break">by ${r.user}</span>`}`,
   },
-  { id: 'messages', label: 'Messages', num: true, by: (r) => r.messages, cell: (r) => html`${count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>` },
+  { id: 'messages', label: 'Messages', num: true, by: (r) => r.messages, cell: (r) => html`${r.steps ? '' : count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>` },
   { id: 'at', label: 'Removed', by: (r) => Date.parse(r.at), cell: (r) => html`${time(r.at)}<span class="sub">kept until ${time(r.until)}</span>` },
   { id: 'act', label: '', act: true, cell: (r) => html`<${Actions} removal=${r} />` },
 ];

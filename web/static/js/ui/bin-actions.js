@@ -82,8 +82,18 @@ function UndoDialog({ removal: r, elsewhere, done }) {
     <//>`;
 }
 
+/** @param {{removal: Removal, done: Function}} props */
+const StepsDialog = ({ removal: r, done }) => html`
+  <${Dialog} title="Get the messages back" done=${done}>
+    <div class="stack">
+      <p class="break">${`A running node cannot take back ${contentsOf(r)}. These steps bring the messages back.`}</p>
+      ${r.steps.map((step) => (step.startsWith('# ') ? html`<p class="break">${step.slice(2)}</p>` : html`<code class="break">${step}</code>`))}
+      <footer><button type="button" class="btn" onClick=${() => done(false)}>Close</button></footer>
+    </div>
+  <//>`;
+
 /** @param {Removal} removal @param {boolean} [elsewhere] asks for another queue */
-export const undoRemoval = (removal, elsewhere = false) => ask(UndoDialog, { removal, elsewhere });
+export const undoRemoval = (removal, elsewhere = false) => ask(removal.steps ? StepsDialog : UndoDialog, { removal, elsewhere });
 
 /** @param {Removal} r */
 export const forgetRemoval = (r) => confirm({
