@@ -110,7 +110,7 @@ func (b *Broker) checkUnused(vhost, name string) error {
 	case state.Problem != "":
 		return peer.Unavailable(state.Problem)
 	case state.End > 0:
-		return amqp.PreconditionFailed(0, "%s %v: name another stream for them", what, bin.ErrStreamInUse)
+		return amqp.PreconditionFailed(0, "%s %v: name another stream for them, as with amqpd undo --to", what, bin.ErrStreamInUse)
 	}
 	return nil
 }
