@@ -12,8 +12,8 @@ import (
 	"amqpd/internal/api"
 )
 
-// In the flows undone and undone-letters, an operator makes mistakes and undoes them, also twice at once and during faults. Each
-// confirmed message must arrive in the end, and at most one of its deliveries may lack the redelivered flag.
+// In the flows undone, undone-letters and undone-stream, an operator makes mistakes and undoes them, also twice at once and during
+// faults. Each confirmed message must arrive in the end, and at most one of its deliveries may lack the redelivered flag.
 
 // binQueue is the number under which a store has the entries of its bin.
 const binQueue = 1<<63 | 1
@@ -127,14 +127,7 @@ func (t *traffic) startUndoing(into string) {
 		}
 		return true
 	})
-	w.client("consumer of "+found, portAMQP, onChannel(func(ch *amqp.Channel) error {
-		return receive(ch, found, nil, func(d amqp.Delivery) error {
-			for m := range w.labelled(d.Body) {
-				m.mayBeLost = m.mayBeLost || m.traffic.usesBin // it may be a stale copy from any flow
-			}
-			return d.Ack(false)
-		})
-	}))
+	w.readFound(found, nil)
 	go t.publishOverHTTP()
 	for range 2 {
 		go func() {
@@ -155,6 +148,7 @@ func (t *traffic) undoAll(n *node, into, found string) {
 	for _, r := range list {
 		path := "bin/" + r.ID + "/undo"
 		switch {
+		case r.Kind == api.RemovedStream:
 		case r.Reason == api.Undefined:
 			n.order("POST", path, object{"to": found})
 		case r.Queue != t.name:
@@ -164,9 +158,75 @@ func (t *traffic) undoAll(n *node, into, found string) {
 			n.order("POST", path, nil)
 		}
 	}
-	if _, exists := t.w.definitions().Queue("/", t.name); !exists && len(list) == 0 { // no bin has its definition
+	isKept := slices.ContainsFunc(list, func(r api.Removal) bool { return r.Queue == t.name })
+	if _, exists := t.w.definitions().Queue("/", t.name); !exists && !isKept {
 		n.order("PUT", queuePath(t.name), object{"durable": true, "arguments": t.w.queueArguments(t.kind, t.arguments)})
 	}
+}
+
+// undoingStream has a stream that the operator deletes, and that two others bring back. Nobody declares the stream again, so in the
+// end it must have every confirmed message.
+func undoingStream(t *traffic) {
+	w := t.w
+	w.put(queuePath(t.name), object{"durable": true, "arguments": w.queueArguments(t.kind, t.arguments)})
+	t.mayRemove = t.mayBeUnkept
+	go t.publishOverHTTP()
+	go func() {
+		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(10 * time.Second)) {
+			n := w.anyNode()
+			list, err := n.removedStreams()
+			if err == nil && len(list) == 0 && w.calmSince(w.now()) { // a second removal would compete for the name
+				n.order("DELETE", queuePath(t.name), nil)
+			}
+		}
+		t.readStream(map[int64]*message{})
+	}()
+	found := map[string]bool{}
+	for range 2 {
+		go func() {
+			for {
+				time.Sleep(rand.N(10 * time.Second))
+				t.undoStreams(w.anyNode(), found)
+			}
+		}()
+	}
+}
+
+// removedStreams returns the streams in the bins.
+func (n *node) removedStreams() (list []api.Removal, err error) {
+	err = n.request("GET", "bin", nil, &list)
+	return slices.DeleteFunc(list, func(r api.Removal) bool { return r.Kind != api.RemovedStream }), err
+}
+
+// undoStreams undoes the deletion of the flow's stream. A replica that a node has found without a name becomes a stream of its own,
+// which gets a reader. found has the names of those streams.
+func (t *traffic) undoStreams(n *node, found map[string]bool) {
+	list, _ := n.removedStreams() // the operator tries again
+	for _, r := range list {
+		path, name := "bin/"+r.ID+"/undo", t.name+"."+r.ID
+		switch {
+		case r.Queue == t.name:
+			n.order("POST", path, nil)
+		case r.Reason == api.Undefined:
+			if !found[name] {
+				found[name] = true
+				t.w.readFound(name, amqp.Table{"x-stream-offset": "first"})
+			}
+			n.order("POST", path, object{"to": name})
+		}
+	}
+}
+
+// readFound starts a consumer for messages that a bin has kept without the name of their queue.
+func (w *World) readFound(queue string, arguments amqp.Table) {
+	w.client("consumer of "+queue, portAMQP, onChannel(func(ch *amqp.Channel) error {
+		return receive(ch, queue, arguments, func(d amqp.Delivery) error {
+			for m := range w.labelled(d.Body) {
+				m.mayBeLost = m.mayBeLost || m.traffic.usesBin // it may be a stale copy from any flow
+			}
+			return d.Ack(false)
+		})
+	}))
 }
 
 // referencesAreExact checks that each store has as many references to each segment as it has entries. One too few could let the

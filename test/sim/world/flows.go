@@ -182,6 +182,7 @@ var flows = []flow{
 		onward: true, varies: anyRoute | anyTime,
 	},
 	{name: "undone", start: undoing, usesBin: true, temporary: true, late: true, varies: anyType},
+	{name: "undone-stream", kind: "stream", arguments: smallSegments, start: undoingStream, usesBin: true, temporary: true, late: true},
 	{name: "undone-letters", start: undoingLetters, usesBin: true, temporary: true, moves: true, varies: anyType},
 
 	// Queues that end.
