@@ -8,9 +8,17 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/protocol"
 	"amqpd/internal/protocol/amqp091"
 	"amqpd/store"
 )
+
+// idleConn is as much of a connection as a codec needs that only encodes confirms.
+type idleConn struct{ protocol.Conn }
+
+func (idleConn) LongLogins() bool { return false }
+
+func newEncoder() protocol.Codec { return amqp091.Protocol().NewCodec(idleConn{}) }
 
 // outcome is a run of publishes that a test adds.
 type outcome struct {
@@ -53,7 +61,7 @@ func TestConfirmRuns(t *testing.T) {
 			for _, o := range row.add {
 				c.Add(o.upTo, o.lsn, o.nack, nil)
 			}
-			got := methodsOf(t, c.Emit(nil, amqp091.Protocol().NewCodec(nil), 5, row.durable))
+			got := methodsOf(t, c.Emit(nil, newEncoder(), 5, row.durable))
 			if !reflect.DeepEqual(got, row.sent) {
 				t.Errorf("sent %+v, want %+v", got, row.sent)
 			}
@@ -75,7 +83,7 @@ func TestConfirms_ConsecutiveNacksOfAnotherNodeShareAFrame(t *testing.T) {
 		&amqp.BasicAck{DeliveryTag: 1}, &amqp.BasicNack{DeliveryTag: 4, Multiple: true, Requeue: true},
 		&amqp.BasicAck{DeliveryTag: 5}, &amqp.BasicNack{DeliveryTag: 6, Multiple: true, Requeue: true},
 	}
-	if got := methodsOf(t, c.Emit(nil, amqp091.Protocol().NewCodec(nil), 5, 0)); !reflect.DeepEqual(got, want) || len(c.nacked) != 1 {
+	if got := methodsOf(t, c.Emit(nil, newEncoder(), 5, 0)); !reflect.DeepEqual(got, want) || len(c.nacked) != 1 {
 		t.Errorf("got %v, and %v are left", got, c.nacked)
 	}
 }
@@ -109,7 +117,7 @@ func TestConfirmsAnswerEachTagOnce(t *testing.T) {
 		var tag, answered uint64
 		lsn, durable := store.LSN(0), store.LSN(0)
 		take := func() {
-			for _, m := range methodsOf(t, c.Emit(nil, amqp091.Protocol().NewCodec(nil), 5, durable)) {
+			for _, m := range methodsOf(t, c.Emit(nil, newEncoder(), 5, durable)) {
 				upTo, bad := uint64(0), false
 				switch m := m.(type) {
 				case *amqp.BasicAck:
@@ -172,7 +180,7 @@ func overtakeAtRandom(t *testing.T, seed uint64) {
 	}
 	var (
 		rnd        = rand.New(rand.NewPCG(seed, 0))
-		enc        = amqp091.Protocol().NewCodec(nil)
+		enc        = newEncoder()
 		c          Channel
 		last       uint64
 		unanswered = map[uint64]publish{}
@@ -249,7 +257,7 @@ func TestConfirms_KeepOrderUntilADestinationIsLate(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var c Channel
-		enc := amqp091.Protocol().NewCodec(nil)
+		enc := newEncoder()
 		c.Add(1, 0, false, NewAcks("slow").PrependTo(nil))
 		c.Add(2, 0, false, nil)
 		time.Sleep(OvertakeAfter - time.Millisecond)
@@ -274,7 +282,7 @@ func TestAckedUpTo_StopsAtANack(t *testing.T) {
 	var c Channel
 	c.Add(5, 0, false, nil)
 	c.Nack(3)
-	c.Emit(nil, amqp091.Protocol().NewCodec(nil), 1, 0)
+	c.Emit(nil, newEncoder(), 1, 0)
 	if got := c.AckedUpTo.Load(); got != 2 {
 		t.Errorf("got %d, want 2", got)
 	}
