@@ -37,10 +37,10 @@ func (api topologyAPI) Run(r *topology.Request, p *topology.Plan) error {
 		func(s topology.Step) bool { return s.OfCaller && s.Section != document.Users },
 		func(s topology.Step) bool { return s.OfCaller && s.Section == document.Users },
 	}
-	done := 0
+	done, goesWithItsQueue := 0, p.GoesWithItsQueue()
 	for stage, includes := range stages {
 		for _, s := range p.Steps {
-			if !includes(s) {
+			if !includes(s) || goesWithItsQueue(s) {
 				continue
 			}
 			if err := api.make(s); err != nil {

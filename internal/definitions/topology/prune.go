@@ -111,3 +111,21 @@ func (x *pruner) keepLastBindings(all []Object) {
 		}
 	}
 }
+
+// GoesWithItsQueue returns a test for the steps that delete a binding of a queue which the plan deletes too. A run leaves such a
+// binding to the deletion of its queue, so that an undo of that deletion brings the binding back.
+func (p *Plan) GoesWithItsQueue() func(Step) bool {
+	deleted := map[string]bool{}
+	for _, s := range p.Steps {
+		if s.Action == Delete && s.Section == document.Queues {
+			deleted[s.id()] = true
+		}
+	}
+	return func(s Step) bool {
+		if s.Action != Delete || s.Section != document.Bindings {
+			return false
+		}
+		_, destination := s.ends()
+		return deleted[destination.id()]
+	}
+}
