@@ -24,7 +24,7 @@ var binInputs = []input{
 
 var undoInputs = []input{
 	{name: "to", kind: "string", doc: "A queue for the messages, or a stream for those of a stream, which is declared if it is missing; default: where they came from"},
-	{name: "vhost", kind: "string", doc: "The virtual host of that queue; default: the removal's own"},
+	{name: "vhost", kind: "string", doc: "The virtual host of that queue, or another name for a deleted virtual host; default: the removal's own"},
 }
 
 var removalSchema = resourceSchema{
@@ -43,7 +43,7 @@ var removalSchema = resourceSchema{
 		{name: "nodes", kind: "array", doc: "The nodes that keep it"},
 		{name: "incomplete", kind: "boolean", doc: "Whether a failure has kept some of its messages from reaching the bin"},
 		{name: "vhost_replaced", kind: "boolean", doc: "Whether the name of its virtual host now belongs to a new one"},
-		{name: "steps", kind: "array", doc: "Only for the directory of a reset: the commands that bring its messages back"},
+		{name: "steps", kind: "array", doc: "For the directory of a reset, the commands that bring its messages back; otherwise empty"},
 	},
 	list: []string{"GET /api/bin"},
 }
@@ -57,7 +57,7 @@ var undoneSchema = resourceSchema{
 		{name: "declared", kind: "integer", doc: "The queues, bindings and other definitions that were missing"},
 		{name: "left", kind: "integer", doc: "The messages that found no room, and are still in the bin"},
 		{name: "problems", kind: "array", doc: "Why the undo has to be repeated"},
-		{name: "skipped", kind: "array", doc: "The bindings that could not be brought back"},
+		{name: "skipped", kind: "array", doc: "The bindings and policies that could not be brought back"},
 		{name: "permissions", kind: "array", doc: "What users were allowed in a deleted virtual host. The undo does not grant them", members: []input{
 			{name: "user", kind: "string", doc: "The user"},
 			{name: "configure", kind: "string", doc: "The pattern of the configure permission"},
@@ -86,6 +86,9 @@ func getBin(c *call) error {
 	removals = slices.DeleteFunc(removals, func(r api.Removal) bool {
 		return (vhost != "" && r.Vhost != vhost) || (queue != "" && r.Queue != queue)
 	})
+	for i := range removals {
+		removals[i].Steps = append([]string{}, removals[i].Steps...)
+	}
 	c.w.Header().Set(api.BinTimeHeader, strconv.FormatFloat(c.s.broker.BinTime().Seconds(), 'f', -1, 64))
 	if len(missing) > 0 {
 		c.w.Header().Set(api.MissingNodesHeader, strings.Join(missing, ", "))

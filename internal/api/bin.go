@@ -11,7 +11,7 @@ const (
 	Discarded    RemovalReason = "discarded"     // an operator has chosen the messages, and deleted them
 	Deleted      RemovalReason = "deleted"       // their queue, stream, delayed exchange or virtual host was deleted
 	LimitLowered RemovalReason = "limit-lowered" // a new length limit has dropped them at once
-	DeadLetters  RemovalReason = "dead-letters"  // they are dead letters that no queue took
+	DeadLetters  RemovalReason = "dead-letters"  // they are dead letters, or due messages of a delayed exchange, that no queue took
 	Reset        RemovalReason = "reset"         // their node was reset, or has joined another cluster
 	Undefined    RemovalReason = "undefined"     // a starting node had them, but their queue no longer exists
 )
@@ -50,7 +50,7 @@ type Removal struct {
 	// VhostReplaced means that the virtual host was deleted since, and that its name now belongs to a new one.
 	VhostReplaced bool `json:"vhost_replaced"`
 	// Steps is set for a directory, which no undo can bring back. Its lines say how to get the messages out of that directory.
-	Steps []string `json:"steps,omitempty"`
+	Steps []string `json:"steps"`
 }
 
 // Undone is the result of POST /api/bin/{id}/undo.
@@ -63,7 +63,7 @@ type Undone struct {
 	// Left counts the messages that are still in the bin, and Problems says why the undo is not complete. It can be repeated.
 	Left     int64    `json:"left"`
 	Problems []string `json:"problems"`
-	// Skipped describes the bindings that could not be brought back.
+	// Skipped describes the bindings and policies that could not be brought back.
 	Skipped []string `json:"skipped"`
 	// Permissions are those that a virtual host had. The undo has not granted them.
 	Permissions []FormerPermission `json:"permissions"`

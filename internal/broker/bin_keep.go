@@ -71,9 +71,9 @@ func (t *batch) keepRemoved(q *localQueue) {
 	} else {
 		t.addToBin(r.purge, fx.Purged)
 	}
-	if len(fx.Trimmed) > 0 && !r.trimming {
+	if len(fx.Trimmed) > 0 && !r.trimming { // the batch may work for any client, so the removal names no user
 		messages, bytes := q.core.ToTrim()
-		r.trimming, r.trim = true, q.beginRemoval(api.LimitLowered, t.who, messages+int64(len(fx.Trimmed)), bytes)
+		r.trimming, r.trim = true, q.beginRemoval(api.LimitLowered, nodeActor, messages+int64(len(fx.Trimmed)), bytes)
 	}
 	t.addToBin(r.trim, fx.Trimmed)
 	if r.trimming && !q.core.Trimming() {
@@ -133,9 +133,10 @@ func (q *localQueue) discardWithheld(t *batch, fill *bin.Fill, gone []store.Rang
 	return q.discardInto(t, fill, entries)
 }
 
-// keepUntaken puts those finished dead letters into the bin that no queue has taken. REQUIRES mu.
+// keepUntaken puts those finished dead letters into the bin that no queue has taken. The due messages of a delayed exchange
+// are dead letters of its delay queue. REQUIRES mu.
 func (q *localQueue) keepUntaken(t *batch, letters []deadLetter) {
-	if q.gone || q.delays != nil {
+	if q.gone {
 		return
 	}
 	var entries []store.Entry
@@ -154,8 +155,11 @@ func (q *localQueue) keepUntaken(t *batch, letters []deadLetter) {
 	if len(entries) == 0 || !q.usesBin() {
 		return
 	}
-	id := bin.IDOf(api.DeadLetters, q.b.ClusterID(), q.vhost.name, q.vhost.birth, q.name)
-	record := q.binRecord(id, api.DeadLetters, nodeActor)
+	record := q.binRecord("", api.DeadLetters, nodeActor)
+	if q.delays != nil {
+		record.Kind, record.Name, record.Definitions = api.RemovedExchange, q.delays.name, nil
+	}
+	record.ID = bin.IDOf(record.Reason, record.Cluster, record.Vhost, record.Birth, record.Kind, record.Name)
 	t.inGroup(func(g *store.Group) { q.b.bin.AddAtOnce(g, record, entries) })
 }
 

@@ -334,6 +334,92 @@ func TestBin_DelayedExchange(t *testing.T) {
 	wantBodies(t, b, "q", nil, 0)
 }
 
+func TestBin_DueMessagesThatNoQueueTook(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{BinTime: day}, func(t *testing.T, b *Broker, k *client) {
+		arguments := fields("x-delayed-type", "fanout")
+		call[amqp.ExchangeDeclareOk](k.guest(), 1, &amqp.ExchangeDeclare{Exchange: "later", Type: "x-delayed-message", Durable: true, Arguments: arguments})
+		k.publish(1, "later", "", withHeaders("x-delay", "1000"), "due")
+		elapse(2 * time.Second)
+		undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 1), "") // there is still no route
+		elapse(time.Second)
+		k.durable(1, "q", nil)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q", Exchange: "later"})
+		undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 1), "")
+		elapse(time.Second)
+		wantBodies(t, b, "q", []string{"due"}, 0)
+		wantEmptyBin(t, b)
+	})
+}
+
+// An operator who only wants to look at the messages first must lose neither those nor the queue's definition.
+func TestBin_AnotherQueueEndsDeadlinesAndLeavesTheDefinitions(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{BinTime: day}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", fields("x-message-ttl", 1000))
+		bodies := fillQueue(k, "q", 3, persistent)
+		call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"})
+		elapse(2 * time.Second)
+		undoAll(t, b, onlyRemoval(t, b, api.Deleted, 3), "look")
+		elapse(2 * time.Second)
+		wantBodies(t, b, "look", bodies, 0)
+		if done := undoAll(t, b, onlyRemoval(t, b, api.Deleted, 0), ""); done.Declared != 1 {
+			t.Errorf("the second undo: %+v", done)
+		}
+		wantEmptyBin(t, b)
+	})
+}
+
+func TestBin_VhostWhoseNameHasGoneToAnotherTeam(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"/", "former"} {
+		b := open(t, Options{BinTime: day})
+		k := dial(t, b).guest()
+		put(t, b, limitPolicy(5))
+		k.durable(1, "q.old", nil)
+		call[amqp.QueueBindOk](k, 1, &amqp.QueueBind{Queue: "q.old", Exchange: "amq.fanout"})
+		old := fillQueue(k, "q.old", 5, persistent)
+		k.bye()
+		put(t, b, meta.DeleteVhost{Name: "/"})
+		put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "/"}})
+		put(t, b, meta.PutPermission{Permission: meta.Permission{User: "guest", Vhost: "/", Configure: ".*", Write: ".*", Read: ".*"}})
+		k = dial(t, b).guest()
+		k.durable(1, "q", nil)
+		theirs := fillQueue(k, "q", 10, persistent)
+		done, err := b.Undo(t.Context(), binUser(b, "guest"), onlyRemoval(t, b, api.Deleted, 5).ID, UndoRequest{Vhost: name})
+		_, hasPolicy := b.state.View().Policy(name, "limit")
+		if err != nil || hasPolicy != (name == "former") || len(done.Skipped) != oneIf(!hasPolicy) {
+			t.Fatalf("the undo as %q: %+v, %v; policy %t", name, done, err, hasPolicy)
+		}
+		if got, _ := takeAll(t, b, name, "q.old"); !slices.Equal(got, old) {
+			t.Errorf("the old queue in %q has %q", name, got)
+		}
+		wantBodies(t, b, "q", theirs, 0)
+	}
+}
+
+func TestBin_VhostReturnsWithWhatANodeHadThatWasAway(t *testing.T) {
+	t.Parallel()
+	w := &testCluster{binTime: day}
+	nodes := w.settle(t, 3)
+	k := dial(t, nodes[2]).guest()
+	k.durable(1, "q", nil)
+	bodies := fillQueue(k, "q", 10, persistent)
+	k.bye()
+	stop(t, nodes[2])
+	put(t, nodes[0], meta.DeleteVhost{Name: "/"})
+	r := onlyRemoval(t, nodes[0], api.Deleted, 0)
+	nodes[2] = w.open(t, nodes[2].NodeName(), nodes[2].initial.DataDir)
+	eventually(t, "the node has found its messages", func() bool {
+		list, _ := nodes[0].Removals(binUser(nodes[0], "guest"))
+		return len(list) == 2
+	})
+	r.Messages = 10
+	undoAll(t, nodes[0], r, "")
+	wantBodies(t, nodes[2], "q", bodies, 10)
+	wantEmptyBin(t, nodes...)
+}
+
 // addTeam creates a virtual host if necessary, and a user with permissions there.
 func addTeam(t *testing.T, b *Broker, p meta.Permission) {
 	t.Helper()

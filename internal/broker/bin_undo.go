@@ -200,7 +200,8 @@ func (b *Broker) auditBin(who Actor, action string, r *removal, messages int64, 
 type UndoRequest struct {
 	// To names a queue for the messages, which is declared if it does not exist. With "", they return to where they came from.
 	To string
-	// Vhost is that of To. It is the removal's own if it is "", or the default virtual host if the removal has none.
+	// Vhost is that of To, or the name under which a deleted virtual host returns. It is the removal's own if it is "", or the default
+	// virtual host if the removal has none.
 	Vhost string
 }
 
@@ -214,7 +215,11 @@ func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest)
 		return done, err
 	}
 	vhost := cmp.Or(to.Vhost, r.Vhost, b.initial.Default.Vhost)
-	commands, skipped, err := a.toDeclare(r, vhost, to)
+	definitions, err := bin.Decode(r.definitions)
+	if err != nil {
+		return done, err
+	}
+	commands, skipped, err := a.toDeclare(r, definitions, vhost, to)
 	if err != nil {
 		return done, err
 	}
@@ -235,11 +240,25 @@ func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest)
 	for _, node := range r.Nodes {
 		b.giveBack(ctx, node, bin.Request{ID: id, Vhost: vhost, Birth: v.Birth, To: to.To}, &done)
 	}
+	a.giveBackStrays(ctx, definitions.Strays(), v, &done)
 	if silent := r.silentNodes(); silent != "" {
 		done.Problems = append(done.Problems, silent)
 	}
 	b.auditBin(u.Who, "bin.undo", r, done.Returned, to.To)
 	return done, nil
+}
+
+// giveBackStrays returns the messages that nodes have found without a name since a virtual host was deleted, if they are from its queues.
+func (a *binAccess) giveBackStrays(ctx context.Context, queues map[string]string, to *meta.Vhost, done *api.Undone) {
+	if len(queues) == 0 {
+		return
+	}
+	all, _ := a.collect("") // the caller reports the silent nodes
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if queue, isStray := queues[id]; isStray {
+			a.b.giveBack(ctx, all[id].Nodes[0], bin.Request{ID: id, Vhost: to.Name, Birth: to.Birth, To: queue}, done)
+		}
+	}
 }
 
 // giveBack lets one node return its share of a removal, and adds the result to done.
@@ -266,25 +285,25 @@ func (b *Broker) giveBack(ctx context.Context, node string, request bin.Request,
 }
 
 // toDeclare returns the commands for the definitions that an undo needs, once it has checked the user's rights for them.
-func (a *binAccess) toDeclare(r *removal, vhost string, to UndoRequest) (commands []meta.Command, skipped []string, err error) {
+func (a *binAccess) toDeclare(r *removal, definitions bin.Definitions, vhost string, to UndoRequest) (commands []meta.Command, skipped []string, err error) {
 	view := a.b.state.View()
 	_, vhostExists := view.Vhost(vhost)
 	switch {
 	case r.Kind == api.RemovedDirectory:
 		return nil, nil, amqp.PreconditionFailed(0, "a data directory cannot return to a running node; the list of the bin has the steps that bring its messages back")
 	case to.To != "" && r.Kind == api.RemovedVhost:
-		return nil, nil, amqp.PreconditionFailed(0, "the messages of a virtual host return to their own queues, and cannot go to one other queue")
+		return nil, nil, amqp.PreconditionFailed(0, "the messages of a virtual host return to their own queues, and cannot go to one other queue; the virtual host can return under another name")
 	case to.To == "" && r.Reason == api.Undefined:
 		return nil, nil, amqp.PreconditionFailed(0, "the %s of these messages is not known, so name a %[1]s for them", r.Kind)
-	case to.To == "" && vhost != r.Vhost:
+	case to.To == "" && vhost != r.Vhost && r.Kind != api.RemovedVhost:
 		return nil, nil, amqp.PreconditionFailed(0, "another virtual host needs the name of a queue for the messages")
 	case !vhostExists && r.Kind != api.RemovedVhost:
 		return nil, nil, amqp.PreconditionFailed(0, "vhost '%s' does not exist: undo its deletion first, or name a queue in another virtual host", vhost)
 	case to.To != "":
 		return nil, nil, a.may(vhost, api.RemovedQueue, to.To, configure, write)
 	}
-	commands, skipped, err = bin.Missing(r.definitions, view)
-	if err == nil && a.hasItsVhost(&r.record) {
+	commands, skipped = definitions.Missing(vhost, view)
+	if a.hasItsVhost(&r.record) {
 		err = a.agents[vhost].withChannel(func(ch *channel) error { return ch.c.mayDeclareAgain(commands) })
 	}
 	return commands, skipped, err

@@ -180,6 +180,9 @@ func (t *batch) addDelayed(d *deadLetter, payload []byte) {
 		return
 	}
 	t.noteIfUnroutable(x.name, &m, queues)
+	if m.taps == nil {
+		d.noteUntaken(undelivered.NoRoute)
+	}
 	queues = t.restrictPrepared(&m, m.properties().Headers, queues)
 	t.addRouted(m, queues)
 }

@@ -54,7 +54,7 @@ func undoCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal, so that nobody can undo it")
 	newCommand(u.addFlags(cmd), u.run)
 	vhost := cmd.Flags().Lookup("vhost")
-	vhost.Usage, vhost.DefValue = "list only the virtual host with this `name`, or find the queue of --to there", ""
+	vhost.Usage, vhost.DefValue = "list only the virtual host with this `name`, find the queue of --to there, or give a deleted virtual host this name", ""
 	return cmd
 }
 
@@ -75,7 +75,8 @@ func (u *undoer) run(c *call, args []string) error {
 	if err != nil {
 		return err
 	}
-	if u.to == "" && c.vhost != "" && c.vhost != r.Vhost {
+	isRenamed := r.Kind == api.RemovedVhost && !u.forget
+	if u.to == "" && !isRenamed && c.vhost != "" && c.vhost != r.Vhost {
 		return fmt.Errorf("the removal %s is not from the virtual host %q; leave out --vhost, or name a queue there with --to", r.ID, c.vhost)
 	}
 	if u.forget {
@@ -149,6 +150,9 @@ func printRemovals(c *call, removals []api.Removal) {
 		if r.Reason == api.Deleted {
 			what += " " + string(r.Kind)
 		}
+		if r.Reason == api.Undefined {
+			what = fmt.Sprintf("unknown %s on %s", r.Kind, strings.Join(r.Nodes, ", "))
+		}
 		if r.Incomplete {
 			what += " (partly kept)"
 		}
@@ -176,6 +180,9 @@ func (c *call) findRemoval(id string) (*api.Removal, error) {
 		return &l.Removals[i], nil
 	case l.Missing != "":
 		return nil, fmt.Errorf("no node that answers has the removal %q, but %s may have it; try again when all nodes are back", id, l.Missing)
+	}
+	if slices.ContainsFunc(l.Removals, func(r api.Removal) bool { return r.Queue == id }) {
+		return nil, fmt.Errorf("%q is a name, but the command needs the ID of a removal; to list those, run: amqpd undo --queue %s", id, terminal.ShellWord(id))
 	}
 	return nil, fmt.Errorf("the bin has no removal %q that you may read: it may have been undone or forgotten, or its time is over; amqpd undo lists the bin", id)
 }
@@ -206,9 +213,9 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 	case u.to == "" && r.Reason == api.Undefined:
 		return fmt.Errorf("the %s of these messages is not known, so name one with --to", r.Kind)
 	case u.to != "" && r.Kind == api.RemovedVhost:
-		return errors.New("the messages of a virtual host return to their own queues, so the command cannot obey --to")
+		return errors.New("the messages of a virtual host return to their own queues, so the command cannot obey --to; --vhost gives it another name")
 	}
-	if proceed, err := c.confirmIn(cmp.Or(c.vhost, r.Vhost), u.consent, u.plan(r)); !proceed {
+	if proceed, err := c.confirmIn(cmp.Or(c.vhost, r.Vhost), u.consent, u.plan(r, cmp.Or(c.vhost, r.Vhost))); !proceed {
 		return err
 	}
 	done, err := u.send(c, r)
@@ -225,7 +232,7 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 	noteUndone(c, r, done)
 	switch shortfall := done.Shortfall(); {
 	case done.Left > 0 || len(done.Problems) > 0:
-		return fmt.Errorf("the undo is not complete: %s. The same command continues from there", shortfall)
+		return fmt.Errorf("the undo is not complete: %s. Once that is resolved, the same command continues with what amqpd undo still lists", shortfall)
 	case shortfall != "":
 		return fmt.Errorf("the undo is not complete: %s", shortfall)
 	}
@@ -247,7 +254,8 @@ func (u *undoer) showSteps(c *call, r *api.Removal) error {
 	return nil
 }
 
-func (u *undoer) plan(r *api.Removal) plan {
+// plan describes the undo of a removal into a virtual host.
+func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	p := plan{question: "Undo the removal?", preview: r}
 	switch {
 	case u.to == "":
@@ -266,15 +274,21 @@ func (u *undoer) plan(r *api.Removal) plan {
 	if r.Messages > 0 && r.Kind != api.RemovedStream {
 		p.losses = append(p.losses, "Consumers will get these messages, even those that an application has sent again since.")
 	}
-	if r.VhostReplaced {
-		p.losses = append(p.losses, fmt.Sprintf("The virtual host %q was deleted since, and its name now belongs to a new one, which may have other users.", r.Vhost))
+	if r.VhostReplaced && vhost == r.Vhost {
+		p.losses = append(p.losses, fmt.Sprintf("The virtual host %q was deleted since, and its name now belongs to a new one, which may have other users. "+
+			"To keep the messages from those, name another virtual host with --vhost.", r.Vhost))
+	}
+	if r.Reason == api.Undefined {
+		p.losses = append(p.losses, "If the "+string(r.Kind)+" had replicas, this may be a stale copy of messages that were consumed, or that another removal has too.")
 	}
 	switch {
 	case u.to != "":
+	case r.Reason == api.DeadLetters && r.Kind == api.RemovedExchange:
+		p.losses = append(p.losses, "Bind a queue to the exchange first. Otherwise these messages end in the bin again.")
 	case r.Reason == api.DeadLetters:
 		p.losses = append(p.losses, "Fix the queue's dead-letter exchange or its binding first. Otherwise these messages end in the bin again.")
 	case r.Reason == api.LimitLowered:
-		p.losses = append(p.losses, "Raise the queue's limit first. Only the messages that fit return, and the others stay in the bin.")
+		p.losses = append(p.losses, "Raise the queue's limit first, if it is still too low. Only the messages that fit return, and the others stay in the bin.")
 	}
 	return p
 }
@@ -299,7 +313,7 @@ func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
 	case err == nil:
 		return done, nil
 	case ctx.Err() != nil:
-		return nil, errors.New("the undo was interrupted; what has not returned is still in the bin, so repeat the command")
+		return nil, errors.New("the undo was interrupted, and the node stops it within a few seconds; what has not returned by then is still in the bin, so repeat the command")
 	case !errors.As(err, &refusal):
 		return nil, fmt.Errorf("the node did not answer (%w); what has not returned is still in the bin, so repeat the command", nodeclient.WithoutURL(err))
 	case refusal.Status == http.StatusConflict:
@@ -349,14 +363,14 @@ func noteUndone(c *call, r *api.Removal, done *api.Undone) {
 	if done.Expired > 0 {
 		c.say("The TTL of %s had run out, so the queue has expired or dead-lettered them at once.", terminal.Counted(done.Expired, "message"))
 	}
-	for _, binding := range done.Skipped {
-		c.say("Skipped: %s", binding)
+	for _, definition := range done.Skipped {
+		c.say("Skipped: %s", definition)
 	}
 	if len(done.Permissions) > 0 {
 		c.say("The permissions are not back, because a name may be another user's by now. To grant them as they were, run:")
 	}
 	for _, p := range done.Permissions {
-		words := []string{"amqpd ctl set_permissions", "--vhost=" + terminal.ShellWord(r.Vhost), "--"}
+		words := []string{"amqpd ctl set_permissions", "--vhost=" + terminal.ShellWord(cmp.Or(c.vhost, r.Vhost)), "--"}
 		for _, word := range []string{p.User, p.Configure, p.Write, p.Read} {
 			words = append(words, terminal.ShellWord(word))
 		}

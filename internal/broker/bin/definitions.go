@@ -7,6 +7,7 @@ import (
 
 	"amqpd/internal/api"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 // A record keeps definitions as the commands that would declare them, in the encoding of the Raft log. Unlike exported JSON,
@@ -80,7 +81,9 @@ func DeletedVhost(v *meta.Vhost, before *meta.View) (definitions []byte, permiss
 	isLeftOut := func(q *meta.Queue) bool { return q.Exclusive || q.Retired() || (q.AutoDelete && !q.Durable) }
 	for q := range before.Queues(v.Name) {
 		if !isLeftOut(q) {
-			commands = append(commands, meta.PutQueue{Queue: q.Redeclared()})
+			again := q.Redeclared()
+			again.ID = q.ID // for Strays
+			commands = append(commands, meta.PutQueue{Queue: again})
 		}
 	}
 	for b := range before.Bindings(v.Name) {
@@ -98,24 +101,71 @@ func DeletedVhost(v *meta.Vhost, before *meta.View) (definitions []byte, permiss
 	return encode(commands), permissions
 }
 
-// Missing returns those commands of some records whose objects do not exist now, so an undo never changes a newer definition.
-// skipped describes the bindings whose other end is gone.
-func Missing(definitions [][]byte, view *meta.View) (commands []meta.Command, skipped []string, err error) {
-	m := missing{view: view, declared: map[[2]string]bool{}}
-	var all []meta.Command
-	for _, encoded := range definitions {
+// Definitions are the commands of all parts of a removal.
+type Definitions []meta.Command
+
+// Decode reads the definitions of some records.
+func Decode(records [][]byte) (all Definitions, err error) {
+	for _, encoded := range records {
 		if len(encoded) == 0 {
 			continue
 		}
 		c, err := meta.Decode(encoded)
 		if err != nil {
-			return nil, nil, fmt.Errorf("the definitions of the removal cannot be read: %w", err)
+			return nil, fmt.Errorf("the definitions of the removal cannot be read: %w", err)
 		}
 		all = append(all, c.(meta.Merge).Commands...)
 	}
 	slices.SortStableFunc(all, func(a, b meta.Command) int { return rank(a) - rank(b) })
-	commands = slices.DeleteFunc(all, func(c meta.Command) bool { return !m.isNeeded(c) })
-	return commands, m.skipped, nil
+	return all, nil
+}
+
+// Strays is for a deleted virtual host. A node that was down at the deletion finds the messages of its queues without their names.
+// The result has the IDs that those removals would get, with the names of their queues.
+func (d Definitions) Strays() map[string]string {
+	queues := map[string]string{}
+	for _, c := range d {
+		if put, isQueue := c.(meta.PutQueue); isQueue && put.Queue.ID != 0 {
+			queues[undefinedID(put.Queue.Home, put.Queue.ID)] = put.Queue.Name
+		}
+	}
+	return queues
+}
+
+// Missing returns the commands that declare those objects in a virtual host which do not exist there now, so an undo never changes
+// a newer definition. skipped describes the bindings and policies that cannot come back.
+func (d Definitions) Missing(vhost string, view *meta.View) (commands []meta.Command, skipped []string) {
+	m := missing{view: view, declared: map[[2]string]bool{}}
+	for _, c := range d {
+		if c = declaredIn(vhost, c); m.isNeeded(c) {
+			commands = append(commands, c)
+		}
+	}
+	return commands, m.skipped
+}
+
+// declaredIn returns the command that declares the same object anew, in a virtual host.
+func declaredIn(vhost string, c meta.Command) meta.Command {
+	switch c := c.(type) {
+	case meta.PutVhost:
+		c.Vhost.Name = vhost
+		return c
+	case meta.PutPolicy:
+		c.Policy.Vhost = vhost
+		return c
+	case meta.PutVhostLimit:
+		c.Vhost = vhost
+		return c
+	case meta.PutQueue:
+		c.Queue.Vhost, c.Queue.ID = vhost, 0
+		return c
+	case meta.PutExchange:
+		c.Exchange.Vhost = vhost
+		return c
+	}
+	b, _ := BindingOf(c)
+	b.Vhost = vhost
+	return bind(&b)
 }
 
 // rank orders the commands of several parts and nodes, so that each finds what it refers to.
@@ -149,7 +199,7 @@ func (m *missing) isNeeded(c meta.Command) bool {
 			find = m.view.OperatorPolicy
 		}
 		_, exists := find(c.Policy.Vhost, c.Policy.Name)
-		return !exists && m.isFirst(fmt.Sprint("policy", c.Operator), c.Policy.Name)
+		return !exists && m.isFirst(fmt.Sprint("policy", c.Operator), c.Policy.Name) && m.sparesPresentQueues(&c.Policy)
 	case meta.PutVhostLimit:
 		_, exists := m.view.Vhost(c.Vhost)
 		return !exists && m.isFirst("limit", c.Limit.Name)
@@ -160,6 +210,22 @@ func (m *missing) isNeeded(c meta.Command) bool {
 	}
 	b, isBinding := BindingOf(c)
 	return isBinding && m.needsBinding(&b)
+}
+
+// sparesPresentQueues reports whether an old policy leaves alone the queues that its virtual host has now. Those may be another
+// team's, and a limit or a TTL would remove their messages.
+func (m *missing) sparesPresentQueues(p *meta.Policy) bool {
+	pattern, err := policy.CompilePattern(p.Pattern)
+	if err != nil || p.ApplyTo == "exchanges" { // an invalid pattern matches nothing
+		return true
+	}
+	for q := range m.view.Queues(p.Vhost) {
+		if pattern.MatchString(q.Name) {
+			m.skipped = append(m.skipped, fmt.Sprintf("the policy '%s' has not come back, because it could change the present queue '%s'", p.Name, q.Name))
+			return false
+		}
+	}
+	return true
 }
 
 // BindingOf returns the binding that a command adds.

@@ -160,11 +160,12 @@ func (u *undo) giveUp(p *part, problem string) {
 	u.result.Problems = append(u.result.Problems, problem)
 }
 
-// finish records that a part has no more messages for this undo.
+// finish records that a part has no more messages for this undo. If they have gone to another queue, the definitions of a deleted
+// queue stay in the bin for a second undo.
 func (u *undo) finish(p *part) {
 	u.b.mu.Lock()
 	defer u.b.mu.Unlock()
-	p.undone = true
+	p.undone = p.undone || u.request.To == "" || p.Kind == api.RemovedStream // the record of a stream goes with its replica
 	if p.of.dropped && !slices.Contains(u.result.Problems, leftMeanwhile) {
 		u.result.Problems = append(u.result.Problems, leftMeanwhile)
 	}
@@ -254,14 +255,13 @@ func (u *undo) read(p *part, entries []store.Entry) (list []archive.Message, err
 	return list, nil
 }
 
-// adaptToOtherQueue changes the times of a message that goes to a queue which the operator has chosen.
+// adaptToOtherQueue changes the times of a message that goes to a queue which the operator has chosen. The operator may only want to
+// look at the message there, so its old deadline ends, as in a dead-letter queue.
 func adaptToOtherQueue(p *part, m *archive.Message) {
-	switch {
-	case p.Kind == api.RemovedExchange: // there the time is when the message is due
-		m.Due, m.Time = m.Time, 0
-	case p.Reason == api.DeadLetters, p.Reason == api.Undefined: // as in a dead-letter queue, the old deadline has ended
-		m.Time = 0
+	if p.Kind == api.RemovedExchange && p.Reason == api.Deleted { // there the time is when the message is due
+		m.Due = m.Time
 	}
+	m.Time = 0
 }
 
 // skipIfDamaged drops a message that can never be read, so that it does not hold up those behind it.

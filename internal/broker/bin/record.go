@@ -18,7 +18,7 @@ const notKept api.RemovalReason = ""
 var keptAs = map[undelivered.Cause]api.RemovalReason{
 	0: api.Deleted, // a client or an operator has deleted the queue
 
-	// Only for dead letters. A publish without a route has never entered a queue, and its publisher can ask to get it back.
+	// Only for dead letters and due messages. A publish without a route has never entered a queue, and its publisher can ask to get it back.
 	undelivered.NoRoute:    api.DeadLetters,
 	undelivered.NoExchange: api.DeadLetters,
 

@@ -57,9 +57,12 @@ func (r *Recovery) Keep(number uint64, some []store.Entry) bool {
 		g.Settle(number, moved)
 		return true
 	}
-	id := IDOf(api.Undefined, r.b.node.ID(), number)
+	id := undefinedID(r.b.node.ID(), number)
 	return r.b.AddAtOnce(g, Record{ID: id, Reason: api.Undefined, At: r.b.host.Now(), Kind: api.RemovedQueue, Stale: true}, entries)
 }
+
+// undefinedID returns the ID of the removal for the messages that a node finds under a number of its store.
+func undefinedID(node string, number uint64) string { return IDOf(api.Undefined, node, number) }
 
 // Done ends the recovery, after Store.RecoveryDone.
 func (r *Recovery) Done() {

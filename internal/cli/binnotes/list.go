@@ -53,6 +53,8 @@ func Contents(r *api.Removal) string {
 		return fmt.Sprintf("the deleted %s %q with %s", r.Kind, r.Queue, messages)
 	case r.Reason == api.LimitLowered:
 		return fmt.Sprintf("%s that a lowered limit dropped from %q", messages, r.Queue)
+	case r.Reason == api.DeadLetters && r.Kind == api.RemovedExchange:
+		return fmt.Sprintf("%s of %q that no queue took", terminal.Counted(r.Messages, "delayed message"), r.Queue)
 	case r.Reason == api.DeadLetters:
 		return fmt.Sprintf("%s of %q that no queue took", terminal.Counted(r.Messages, "dead letter"), r.Queue)
 	case r.Queue == "":

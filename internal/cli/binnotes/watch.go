@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +26,7 @@ type Watch struct {
 	node   *nodeclient.Client
 	scope  Scope
 	isOff  bool
-	before map[string]bool // by ID
+	before map[string]int64 // the number of messages, by ID
 }
 
 // Begin lists the bin before a change. It returns nil if that fails, because the change must work without the bin.
@@ -36,9 +35,9 @@ func Begin(ctx context.Context, node *nodeclient.Client, scope Scope) *Watch {
 	if err != nil {
 		return nil
 	}
-	w := &Watch{node: node, scope: scope, isOff: l.Time == 0, before: map[string]bool{}}
+	w := &Watch{node: node, scope: scope, isOff: l.Time == 0, before: map[string]int64{}}
 	for _, r := range l.Removals {
-		w.before[r.ID] = true
+		w.before[r.ID] = r.Messages
 	}
 	return w
 }
@@ -72,17 +71,19 @@ func (w *Watch) Report(ctx context.Context, to io.Writer, isExpected bool) {
 }
 
 func (w *Watch) lines(ctx context.Context, isExpected bool) []string {
-	l, err := w.added(ctx)
+	l, letters, err := w.added(ctx)
 	deadline := time.Now().Add(lookTime)
 	for err == nil && len(l.Removals) == 0 && isExpected && !w.isOff && time.Now().Before(deadline) {
 		time.Sleep(lookPause)
-		l, err = w.added(ctx)
+		l, letters, err = w.added(ctx)
 	}
 	switch {
 	case len(l.Removals) > 0:
 		return describe(l.Removals)
 	case !isExpected:
 		return nil
+	case len(letters) > 0: // the change has dead-lettered the messages, and no queue took them
+		return describe(letters)
 	case err != nil:
 		return []string{fmt.Sprintf("The bin could not be read (%v). To see what it has kept, run: amqpd undo", err)}
 	case l.Missing != "":
@@ -93,11 +94,22 @@ func (w *Watch) lines(ctx context.Context, isExpected bool) []string {
 	return []string{"The bin has kept nothing of this that you may read. For what it keeps, see: amqpd help run/undo"}
 }
 
-// added lists the removals that are new since Begin. Dead letters are left out, because they arrive without any command.
-func (w *Watch) added(ctx context.Context) (Listing, error) {
-	l, err := List(ctx, w.node, w.scope)
-	l.Removals = slices.DeleteFunc(l.Removals, func(r api.Removal) bool { return w.before[r.ID] || r.Reason == api.DeadLetters })
-	return l, err
+// added lists the removals that are new since Begin. Those of dead letters that are new or have grown are listed separately, because
+// dead letters also arrive without any command.
+func (w *Watch) added(ctx context.Context) (l Listing, letters []api.Removal, err error) {
+	l, err = List(ctx, w.node, w.scope)
+	all := l.Removals
+	l.Removals = nil
+	for _, r := range all {
+		messages, isOld := w.before[r.ID]
+		switch {
+		case r.Reason == api.DeadLetters && r.Messages > messages:
+			letters = append(letters, r)
+		case r.Reason != api.DeadLetters && !isOld:
+			l.Removals = append(l.Removals, r)
+		}
+	}
+	return l, letters, err
 }
 
 func describe(removals []api.Removal) (lines []string) {

@@ -37,6 +37,7 @@ func TestWatch_ReportsOnlyWhatIsNew(t *testing.T) {
 	for _, test := range []struct{ after, missing, want string }{
 		{`{"id":"new","reason":"purged","queue":"q","messages":2},` + old, "", `The bin keeps 2 messages purged from "q" until`},
 		{letters + "," + old, "", "The bin has kept nothing of this"},
+		{`{"id":"letters","reason":"dead-letters","queue":"q","messages":2},` + old, "", `The bin keeps 2 dead letters of "q" that no queue took`},
 		{old, "amqpd@2", "The bin of amqpd@2 could not be read"},
 	} {
 		t.Run(test.want, func(t *testing.T) {

@@ -29,7 +29,7 @@ export function contentsOf(r) {
   if (r.kind === 'vhost') return `the deleted virtual host “${r.vhost}” with ${messages}`;
   if (r.reason === 'deleted') return `the deleted ${r.kind} “${r.queue}” with ${messages}`;
   if (r.reason === 'limit-lowered') return `${messages} that a lowered limit dropped from “${r.queue}”`;
-  if (r.reason === 'dead-letters') return `${plural(r.messages, 'dead letter')} of “${r.queue}” that no queue took`;
+  if (r.reason === 'dead-letters') return `${plural(r.messages, r.kind === 'exchange' ? 'delayed message' : 'dead letter')} of “${r.queue}” that no queue took`;
   return r.queue ? `${messages} ${r.reason} from “${r.queue}”` : `${messages} whose ${r.kind} is not known`;
 }
 
@@ -50,10 +50,14 @@ export function reasonOf(r) {
 export function warningsOf(r, elsewhere) {
   return [
     r.vhost_replaced && `The virtual host “${r.vhost}” was deleted since. Its name now belongs to a new one, which may have other users.`,
-    !elsewhere && r.reason === 'dead-letters'
+    r.reason === 'undefined'
+      && `If the ${r.kind} had replicas, this may be a stale copy of messages that were consumed, or that another removal has too.`,
+    !elsewhere && r.reason === 'dead-letters' && r.kind === 'exchange'
+      && 'Bind a queue to the exchange first. Otherwise these messages end in the bin again.',
+    !elsewhere && r.reason === 'dead-letters' && r.kind !== 'exchange'
       && 'Fix the queue’s dead-letter exchange or its binding first. Otherwise these messages end in the bin again.',
     !elsewhere && r.reason === 'limit-lowered'
-      && 'Raise the queue’s limit first. Only the messages that fit return, and the others stay in the bin.',
+      && 'Raise the queue’s limit first, if it is still too low. Only the messages that fit return, and the others stay in the bin.',
     r.kind === 'stream' && r.messages > 0 && 'The messages keep their offsets, so the stream refuses publishes until all are back.',
     r.incomplete && 'A failure interrupted the removal, so the bin has only some of its messages.',
   ].filter(Boolean);

@@ -57,12 +57,13 @@ export function BinOutlook({ scope }) {
 export async function watchBin(scope) {
   const before = await readBin(scope).catch(() => null);
   if (!before) return async () => {};
-  const known = new Set(before.removals.map((r) => r.id));
-  /** @returns {Promise<Listing>} */
+  const known = new Map(before.removals.map((r) => [r.id, r.messages]));
+  /** @returns {Promise<Listing & {letters: Removal[]}>} */
   const added = async () => {
     const now = await readBin(scope);
-    // Dead letters arrive without any action.
-    return { ...now, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'dead-letters') };
+    // Dead letters also arrive without any action, so they count only if the action has left nothing else.
+    const letters = now.removals.filter((r) => r.reason === 'dead-letters' && r.messages > (known.get(r.id) ?? 0));
+    return { ...now, letters, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'dead-letters') };
   };
   return async (patience) => {
     const deadline = Date.now() + (before.keptFor > 0 ? patience : 0);
@@ -73,6 +74,7 @@ export async function watchBin(scope) {
         bin = await added();
       }
       if (bin.removals.length > 0) sayKept(bin.removals, scope);
+      else if (patience > 0 && bin.letters.length > 0) sayKept(bin.letters, scope);
       else if (patience > 0) sayNotKept(bin);
     } catch {
       say('The bin could not be read', 'The Bin page shows what it has kept.');
