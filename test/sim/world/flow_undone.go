@@ -164,19 +164,26 @@ func (t *traffic) undoAll(n *node, into, found string) {
 	}
 }
 
-// undoingStream has a stream that the operator deletes, and that two others bring back. Nobody declares the stream again, so in the
-// end it must have every confirmed message.
+// undoingStream has a stream that the operator deletes, and that two others bring back. The stream is declared anew only if
+// no bin has kept it.
 func undoingStream(t *traffic) {
 	w := t.w
-	w.put(queuePath(t.name), object{"durable": true, "arguments": w.queueArguments(t.kind, t.arguments)})
+	definition := object{"durable": true, "arguments": w.queueArguments(t.kind, t.arguments)}
+	w.put(queuePath(t.name), definition)
 	t.mayRemove = t.mayBeUnkept
 	go t.publishOverHTTP()
 	go func() {
 		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(10 * time.Second)) {
 			n := w.anyNode()
 			list, err := n.removedStreams()
-			if err == nil && len(list) == 0 && w.calmSince(w.now()) { // a second removal would compete for the name
+			_, exists := w.definitions().Queue("/", t.name)
+			switch {
+			case err != nil || len(list) > 0: // a second stream or removal would compete for the name
+			case w.repaired < w.roundBegan || allReady(w) != nil: // and a node that is away may have one
+			case exists:
 				n.order("DELETE", queuePath(t.name), nil)
+			default:
+				n.order("PUT", queuePath(t.name), definition)
 			}
 		}
 		t.readStream(map[int64]*message{})
