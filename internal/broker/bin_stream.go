@@ -69,7 +69,7 @@ func (b *Broker) withStreamsHeld(r *removal, vhost, to string, declare func() er
 		if isHeld && h.Undo.Removal == r.ID { // an earlier attempt was interrupted
 			continue
 		}
-		err := b.checkUnused(vhost, name)
+		err := b.checkUnused(vhost, name, to == "" && r.Reason == api.LimitLowered)
 		if err != nil && r.Kind != api.RemovedVhost {
 			return err
 		}
@@ -89,8 +89,9 @@ func (b *Broker) withStreamsHeld(r *removal, vhost, to string, declare func() er
 }
 
 // checkUnused returns an error unless a name is free or belongs to a stream that never had a message. It comes before the hold, so
-// that a mistaken undo does not disturb the publishers of a stream that is in use.
-func (b *Broker) checkUnused(vhost, name string) error {
+// that a mistaken undo does not disturb the publishers of a stream that is in use. isTrimmed means that the messages are
+// those which a lowered limit has dropped from the stream of that name.
+func (b *Broker) checkUnused(vhost, name string, isTrimmed bool) error {
 	view, what := b.state.View(), resource("stream", vhost, name)
 	if view.IsHeld(vhost, name) {
 		return amqp.PreconditionFailed(0, "a restore or another undo is filling %s, so name another stream for the messages", what)
@@ -109,6 +110,8 @@ func (b *Broker) checkUnused(vhost, name string) error {
 	switch {
 	case state.Problem != "":
 		return peer.Unavailable(state.Problem)
+	case state.End > 0 && isTrimmed:
+		return amqp.PreconditionFailed(0, "dropped messages keep their offsets, so they cannot return to %s: name another stream for them, as with amqpd undo --to", what)
 	case state.End > 0:
 		return amqp.PreconditionFailed(0, "%s %v: name another stream for them, as with amqpd undo --to", what, bin.ErrStreamInUse)
 	}
@@ -125,7 +128,7 @@ func (h binHost) FillStream(step bin.StreamStep) bin.StreamState {
 	if q == nil {
 		return bin.StreamState{Problem: r.resource() + " has moved to another node"}
 	}
-	var state bin.StreamState
+	state := bin.StreamState{WouldDrop: r.wouldDrop(step.Need)}
 	if hold, isHeld := b.state.View().HoldOf(to.Vhost, to.Name); isHeld && hold.IsOfUndo() && hold.Undo.Removal == step.Removal {
 		sum := fnv.New64a()
 		fmt.Fprint(sum, r.id, hold.Restore)

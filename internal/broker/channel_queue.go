@@ -519,7 +519,7 @@ func (b *Broker) redefine(t *batch, d *meta.Queue) {
 	if r := v.queue(d.Name); r != nil && r.id == d.ID {
 		r.def.Store(d)
 		r.cacheSettings()
-		r.configureLog()
+		r.configureLog(t.who)
 		if r.stream != nil {
 			r.stream.followPause()
 		}

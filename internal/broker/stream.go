@@ -102,16 +102,16 @@ func (b *Broker) openLog(r *queueRef, number uint64) *stream.Log {
 	l := b.streams.set.Load().Log(number)
 	r.stream.replica.number.Store(number)
 	r.log.Store(l)
-	r.configureLog()
+	r.configureLog(nodeActor)
 	return l
 }
 
-// configureLog applies the retention settings to this node's replica, if r is a stream that has one.
-func (r *queueRef) configureLog() {
+// configureLog applies the retention settings to this node's replica, if r is a stream that has one. who has changed them.
+func (r *queueRef) configureLog(who Actor) {
 	for l := r.log.Load(); l != nil; {
 		d, f := r.def.Load(), r.policies.Load()
 		s, _ := r.vhost.b.settingsOf(d, f)
-		l.Configure(stream.Retention{MaxBytes: s.MaxBytes, MaxAge: s.MaxAge, SegmentBytes: s.MaxSegmentBytes})
+		l.ConfigureKeeping(stream.Retention{MaxBytes: s.MaxBytes, MaxAge: s.MaxAge, SegmentBytes: s.MaxSegmentBytes}, r.limitKeeper(who))
 		if d == r.def.Load() && f == r.policies.Load() {
 			return
 		}

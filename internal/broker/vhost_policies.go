@@ -151,7 +151,7 @@ func (r *queueRef) applyPolicies(t *batch) (overflowing *localQueue) {
 		}
 	}
 	r.cacheSettings()
-	r.configureLog()
+	r.configureLog(t.who)
 	if q := r.here(); q != nil {
 		if q.configure(t) {
 			overflowing = q

@@ -50,8 +50,9 @@ type saver struct {
 }
 
 type expired struct {
-	l *Log
-	g *segment
+	l  *Log
+	g  *segment
+	by *lowering // nil for ordinary retention
 }
 
 // savedSize decides when a large summary is written again.
@@ -79,9 +80,18 @@ func (c *saver) note(l *Log, bytes int64) {
 
 // discard schedules the removal of segments that have expired.
 func (c *saver) discard(l *Log, segments []*segment) {
+	if len(segments) == 0 {
+		return
+	}
+	l.mu.Lock()
+	by := l.lowering
+	l.mu.Unlock()
+	if by != nil {
+		by.segments = append(by.segments, segments...)
+	}
+	c.changed[l] = struct{}{}
 	for _, g := range segments {
-		c.changed[l] = struct{}{}
-		c.expired = append(c.expired, expired{l, g})
+		c.expired = append(c.expired, expired{l, g, by})
 	}
 }
 
@@ -128,8 +138,11 @@ func (c *saver) save(all bool) {
 func (c *saver) removeExpired() {
 	stuck := map[*Log]bool{}
 	c.expired = slices.DeleteFunc(c.expired, func(e expired) bool {
-		if stuck[e.l] {
+		if stuck[e.l] || (e.by != nil && !e.by.hasEnded) {
 			return false
+		}
+		if e.by != nil {
+			c.handOver(e.l, e.by)
 		}
 		err := c.set.files.removeSegment(e.l.number, e.g.first)
 		if err != nil && !c.stuck[e.l] {

@@ -29,7 +29,8 @@
 // bytes that change. No confirm waits for the mover. If it cannot keep up, or the disk is full, the
 // tails grow until Set.Throttle blocks. Any other failure to write or sync stops the store.
 //
-// Retention removes whole segments, after splitting one that has outgrown the size limit (split.go).
+// Retention removes whole segments, after splitting one that has outgrown the size limit (split.go). The segments
+// that a lowered limit removes at once can become a replica of their own, so that a mistake can be undone (lowering.go).
 //
 // The names of producers and stored offsets outlive their segments, until a record removes them (names.go).
 //

@@ -67,9 +67,10 @@ type Log struct {
 	epoch      uint64 // of new records
 	jumps      uint32 // offset jumps that the placement has counted
 	retention  Retention
-	configured bool     // Configure was called
-	frozen     bool     // Freeze was called
-	oversized  *segment // see noteOversized
+	configured bool      // Configure was called
+	frozen     bool      // Freeze was called
+	oversized  *segment  // see noteOversized
+	lowering   *lowering // or nil
 	watchers   []*Watcher
 
 	movable, written int64 // weight of the committed tail, and of its part that the mover has written

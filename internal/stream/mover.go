@@ -179,6 +179,7 @@ func (m *mover) run() {
 func (m *mover) finish() {
 	for l := range m.active {
 		m.abandon(l)
+		l.endLowering()
 	}
 	for _, l := range m.takeQueue() {
 		if l.deleted.Load() && !m.failed.Load() {
@@ -273,6 +274,9 @@ func (m *mover) visit(l *Log, syncAt int64) {
 			m.moveFailed(l, err)
 		}
 	}
+	if m.followLowering(l) {
+		m.active[l] = struct{}{}
+	}
 	if len(m.syncing) == syncsAtOnce || m.unsynced() >= m.burst {
 		m.syncAll()
 	}
@@ -316,6 +320,7 @@ func (m *mover) drop(l *Log) {
 		return
 	}
 	m.abandon(l)
+	l.endLowering()
 	delete(m.active, l)
 	l.mu.Lock()
 	tail, segments, aside := l.tail, l.segments, l.aside

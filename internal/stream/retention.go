@@ -34,11 +34,15 @@ func (r Retention) segmentBytes() int64 {
 }
 
 // Configure sets the limits, which apply at once. A leader must then ask for its Deadline again.
-func (l *Log) Configure(r Retention) {
+func (l *Log) Configure(r Retention) { l.ConfigureKeeping(r, nil) }
+
+// ConfigureKeeping is Configure, but what a lowered limit removes at once goes to keeper, unless that is nil (lowering.go).
+func (l *Log) ConfigureKeeping(r Retention, keeper Keeper) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.retention != r && !l.frozen {
 		l.noteOversized(r)
+		l.noteLowering(r, keeper)
 		l.retention = r
 		if len(l.segments) > 1 {
 			l.enqueue()

@@ -16,6 +16,9 @@ import (
 // their offsets, so the new stream must have no others. The node that the user has asked therefore holds the new stream (meta.Hold)
 // before it declares it, and the hold refuses publishes.
 //
+// What a lowered limit removes from a stream reaches the bin as a replica too (stream.Keeper). That limit may also apply to the new
+// stream, and would then drop the messages for good. So such an undo stops unless the new stream's limits leave room for all of them.
+//
 // Before the first block, the undo notes the StreamState.Mark of the empty stream in the store. As long as the stream has that
 // mark, all its messages are from this undo. So its end says where an interrupted undo goes on, and no message is copied twice.
 
@@ -28,17 +31,25 @@ type StreamStep struct {
 	Removal string
 	After   StreamState // the state that the block continues
 	Block   []byte
+	Need    StreamNeed
+}
+
+// StreamNeed is what the limits of a stream must allow. Any limits allow the zero value.
+type StreamNeed struct {
+	Bytes  int64
+	Oldest int64 // the time of the first message
 }
 
 // StreamState describes the stream that an undo fills.
 type StreamState struct {
 	// Mark identifies the stream together with the removal's present hold on it. It is 0 without such a hold.
-	Mark    uint64
-	End     uint64 // the offset after its last message
-	Problem string // why the state is not known or the block is not stored, or ""
+	Mark      uint64
+	End       uint64 // the offset after its last message
+	WouldDrop bool   // its limits do not allow the step's Need
+	Problem   string // why the state is not known or the block is not stored, or ""
 }
 
-// replica implements files for a deleted stream.
+// replica implements files for a deleted stream, or for what a lowered limit has removed from a stream.
 type replica struct{ log *stream.Log }
 
 func (r replica) erase() { r.log.Erase() }
@@ -54,7 +65,7 @@ func (p *part) replica() *stream.Log {
 	return r.log
 }
 
-// KeepStream takes over the replica of a deleted stream, to which nothing is appended any more, and writes the record. If it returns
+// KeepStream takes over a replica to which nothing is appended any more, and writes the record. If it returns
 // false, the bin is off or too small, and the replica is still the caller's. It must not be called inside a group of the store.
 func (b *Bin) KeepStream(r Record, l *stream.Log) bool {
 	r.Kind, r.Replica = api.RemovedStream, l.Number()
@@ -75,6 +86,14 @@ func (b *Bin) KeepStream(r Record, l *stream.Log) bool {
 		b.Review()
 	}
 	return true
+}
+
+// HasRoomForStream reports whether KeepStream would take a replica of some size now. If not, the messages count as not kept.
+func (b *Bin) HasRoomForStream(r Record, size Size) bool {
+	b.Measure()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.admits(&r, size.inFiles())
 }
 
 // Replicas returns the store's numbers of the replicas that the bin's records name. No queue may get one of those.
@@ -137,6 +156,8 @@ func (r *Recovery) keepUnknownStream(l *stream.Log) {
 // ErrStreamInUse says why an undo cannot fill a stream.
 var ErrStreamInUse = errors.New("has had other messages, so the old ones cannot get their offsets back")
 
+var errWouldDrop = errors.New("has a max-length-bytes or max-age that would drop the messages again")
+
 // giveBackStream is giveBack for the part of a stream.
 func (u *undo) giveBackStream(p *part) bool {
 	b := u.b
@@ -164,6 +185,12 @@ func (u *undo) giveBackStream(p *part) bool {
 			u.giveUp(p, fmt.Sprintf("stream '%s' %v: delete that stream first, which moves it to the bin", to.Name, err))
 			u.openStream(p, to)
 			return true
+		case errors.Is(err, errWouldDrop):
+			u.giveUp(p, fmt.Sprintf("stream '%s' %v: raise that limit, or name a stream to which its policy does not apply", to.Name, err))
+			if u.b.FillStreamOnLeader(StreamStep{To: to}) == (StreamState{}) { // a stream that has a part of the copy waits for the rest
+				u.openStream(p, to)
+			}
+			return true
 		case err != nil && (time.Since(progressed) >= patience || b.node.Context().Err() != nil):
 			u.giveUp(p, err.Error())
 			return true
@@ -187,6 +214,10 @@ func (u *undo) openStream(p *part, to Target) {
 // copyBlock copies the next block of a part's replica, and reports whether that was the last.
 func (u *undo) copyBlock(p *part, l *stream.Log, to Target) (isFull bool, err error) {
 	b, step := u.b, StreamStep{To: to, Removal: p.ID}
+	if p.Reason == api.LimitLowered {
+		kept := l.Stats()
+		step.Need = StreamNeed{Bytes: kept.Bytes, Oldest: kept.FirstTime}
+	}
 	state := b.FillStreamOnLeader(step)
 	b.mu.Lock()
 	hasBegun := state.Mark != 0 && state.Mark == p.doubt.upTo
@@ -194,6 +225,8 @@ func (u *undo) copyBlock(p *part, l *stream.Log, to Target) (isFull bool, err er
 	switch {
 	case state.Problem != "":
 		return false, errors.New(state.Problem)
+	case state.WouldDrop:
+		return false, errWouldDrop
 	case hasBegun:
 	case state.End > 0:
 		return false, ErrStreamInUse

@@ -2,7 +2,10 @@ package powercut
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
+	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -11,8 +14,10 @@ import (
 
 	"amqpd/internal/api"
 	"amqpd/internal/broker"
+	"amqpd/internal/cluster/meta"
 	"amqpd/internal/plumbing/disk"
 	"amqpd/internal/plumbing/testseed"
+	"amqpd/internal/policy"
 	"amqpd/store"
 	"amqpd/test/internal/must"
 )
@@ -131,5 +136,68 @@ func TestPowerCut_BinOfAStream(t *testing.T) {
 		n.wantStream(i)
 		must.OK(t, n.Verify())
 		n.stop()
+	}
+}
+
+// keptOfStream waits until a lowered limit has left only the newest message of s, and returns what the bin has then.
+func (n *node) keptOfStream(image int) (list []api.Removal) {
+	must.Within(n.t, timeout, func() error {
+		c, ch := n.channel()
+		defer c.Close()
+		must.OK(n.t, ch.Qos(1, 0, false))
+		deliveries, err := ch.Consume("s", "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})
+		must.OK(n.t, err)
+		select {
+		case d := <-deliveries:
+			if string(d.Body) != fmt.Sprintf("%0500d", streamMessages-1) || d.Headers["x-stream-offset"] != int64(streamMessages-1) {
+				return fmt.Errorf("image %d: the first message has the headers %v", image, d.Headers)
+			}
+		case <-time.After(timeout):
+			n.t.Fatalf("image %d: the stream is empty", image)
+		}
+		return nil
+	})
+	list, _ = n.Removals(n.administrator())
+	return list
+}
+
+// The power fails before each write while a lowered limit moves segments to the bin. The stream must keep its newest message, and
+// whatever the bin lists must be readable.
+func TestPowerCut_BinOfALoweredStreamLimit(t *testing.T) {
+	limit := meta.PutPolicy{Policy: meta.Policy{
+		Vhost: "/", Name: "limit", Pattern: "^s$", ApplyTo: "queues", Definition: policy.Definition{"max-length-bytes": int64(500)},
+	}}
+	cut := newImager()
+	n, err := start(t, cut.drive(), store.SyncAlways)
+	must.OK(t, err)
+	n.fillStream()
+	cut.arm()
+	must.OK(t, n.Apply(limit))
+	must.Within(t, timeout, func() error {
+		if kept := n.BinStats().Messages; kept != streamMessages-1 {
+			return fmt.Errorf("the bin has %d messages", kept)
+		}
+		return nil
+	})
+	n.stop()
+	t.Logf("%d images", len(cut.images))
+	for i, image := range cut.images {
+		n, err := start(t, image, store.SyncAlways)
+		must.OK(t, err)
+		must.OK(t, n.Apply(limit))
+		for _, r := range n.keptOfStream(i) {
+			done, err := n.Undo(t.Context(), n.administrator(), r.ID, broker.UndoRequest{To: "copy-" + r.ID})
+			if err != nil || len(done.Problems) > 0 || done.Damaged > 0 || done.Returned != r.Messages {
+				t.Fatalf("image %d: the undo of %+v: %+v, %v", i, r, done, err)
+			}
+		}
+		must.OK(t, n.Verify())
+		n.stop()
+		for _, name := range image.Names() { // only the stream and its copies have small numbers
+			number, _ := strconv.ParseUint(filepath.Base(filepath.Dir(name)), 10, 64)
+			if number > math.MaxUint32 && n.BinStats().Removals == 0 {
+				t.Errorf("image %d: the bin is empty, but %s is left", i, name)
+			}
+		}
 	}
 }
