@@ -1,10 +1,16 @@
 package broker
 
 import (
+	"time"
+
 	"amqpd/internal/api"
 	"amqpd/internal/broker/bin"
 	"amqpd/internal/stream"
 )
+
+// keeperWait bounds how long the answer to a change of policies waits for the bin to get what the change removes from streams. The
+// command that has made the change can then name the removal.
+const keeperWait = 2 * time.Second
 
 // limitKeeper implements stream.Keeper. It puts what a lowered limit removes from a stream into the bin of the stream's leader.
 type limitKeeper struct {

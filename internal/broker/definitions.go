@@ -88,6 +88,9 @@ func (b *Broker) finish(t *batch, todo followUp, answer func(ready int)) {
 	for _, q := range overflowing {
 		q.awaitRouted(func() bool { return !b.life.held.halting.Load() })
 	}
+	if len(todo.policiesOf) > 0 {
+		b.streams.set.Load().AwaitKeepers(keeperWait)
+	}
 	b.replayAll(t, todo.bound)
 	for _, d := range todo.unbound {
 		d.endIfUnbound(t)

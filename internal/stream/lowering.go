@@ -50,11 +50,12 @@ func isLowered(limit, was int64) bool { return limit >= 0 && (was < 0 || limit <
 // noteLowering begins or prolongs a lowering, if r has a lower limit than the stream had so far. The caller holds mu.
 func (l *Log) noteLowering(r Retention, keeper Keeper) {
 	byAge := isLowered(r.MaxAge, l.retention.MaxAge)
-	if keeper == nil || !l.configured || (!byAge && !isLowered(r.MaxBytes, l.retention.MaxBytes)) {
+	if keeper == nil || !l.configured || l.deleted.Load() || (!byAge && !isLowered(r.MaxBytes, l.retention.MaxBytes)) {
 		return
 	}
 	if l.lowering == nil {
 		l.lowering = &lowering{keeper: keeper}
+		l.set.lowerings.Add(1)
 	}
 	l.lowering.end, l.lowering.deadline = l.end.position, time.Now().Add(longestLowering)
 	if byAge {
@@ -95,7 +96,9 @@ func (m *mover) followLowering(l *Log) bool {
 		l.endLowering()
 	}
 	if !goesOn {
-		w.hasEnded = true
+		w.conclude(m.s)
+	}
+	if !goesOn && len(w.segments) > 0 {
 		m.savedAt = time.Time{} // the files wait for the next checkpoint, and a user waits for the files
 	}
 	return goesOn
@@ -106,8 +109,28 @@ func (l *Log) endLowering() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.lowering != nil {
-		l.lowering.hasEnded = true
+		l.lowering.conclude(l.set)
 		l.lowering = nil
+	}
+}
+
+// conclude lets the mover dispose of the lowering's segments.
+func (w *lowering) conclude(s *Set) {
+	if !w.hasEnded && len(w.segments) == 0 {
+		s.lowerings.Add(-1)
+	}
+	w.hasEnded = true
+}
+
+// AwaitKeepers waits, for at most some time, until the Keepers have what lowered limits remove at once.
+func (s *Set) AwaitKeepers(most time.Duration) {
+	deadline := time.Now().Add(most)
+	for s.lowerings.Load() > 0 && time.Now().Before(deadline) {
+		select {
+		case <-s.stop:
+			return
+		case <-time.After(shortWait):
+		}
 	}
 }
 
@@ -122,6 +145,10 @@ func (w *lowering) size() (messages uint64, bytes int64) {
 // handOver gives the segments of a lowering that has ended to its Keeper. The caller deletes the files that are left in l's folder.
 func (c *saver) handOver(l *Log, w *lowering) {
 	s, segments := c.set, w.segments
+	if len(segments) == 0 {
+		return
+	}
+	defer s.lowerings.Add(-1)
 	messages, _ := w.size()
 	w.segments = nil
 	if messages == 0 || l.deleted.Load() {

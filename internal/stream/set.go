@@ -67,6 +67,8 @@ type Set struct {
 	backlog atomic.Int64 // sum of Log.movable
 	behind  atomic.Int32 // logs whose movable has reached limits.behind
 
+	lowerings atomic.Int32 // those that are open, or whose segments wait for their Keeper
+
 	tailBytes                             atomic.Int64
 	appended                              atomic.Uint64
 	damaged, repaired, skipped, overtaken atomic.Uint64
