@@ -3,11 +3,14 @@ package queue
 // An entry is safe when a publisher would get its confirm: it is on this node's disk and on all in-sync replicas.
 // A message with a key is delivered only then. Otherwise a failover could lose the key of a message that was
 // consumed, and its repeat would be taken for a new one. A commit must be safe too (prepared.go).
+//
+// In a replicated queue, the same holds for a message in a group. A leader that a partition has deposed still takes publishes, and
+// must not deliver one ahead of the older messages of its group that only the new leader has.
 
 // safety tracks which entries are safe, and what waits for that. All numbers are exclusive upper bounds.
 type safety struct {
 	durable, replicated uint64
-	keyed               uint64 // of the messages with keys
+	keyed               uint64 // of the messages with keys, or in groups
 	// inherited is that of the entries that Begin found, if any has a key. Nothing is delivered until all of them
 	// are safe, because a commit among them may be on this node alone.
 	inherited uint64
@@ -44,7 +47,7 @@ func (q *Queue) stopped(level int) bool {
 	return q.held(level) || q.tables != nil && q.unsafe(q.headOf(level))
 }
 
-// unsafe reports whether entry seq may be, or be behind, a message with a key that is not safe.
+// unsafe reports whether entry seq may be, or be behind, a message that must be safe and is not.
 func (q *Queue) unsafe(seq uint64) bool {
 	s, safe := &q.tables.safety, q.safe()
 	return safe < s.inherited || safe < s.keyed && seq >= safe

@@ -110,7 +110,8 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	}
 	// A message with a TTL of 0 must not expire while it becomes safe. One from a backup has had its chance,
 	// unless its first delay is yet to end.
-	instant := (q.rules.ttl == 0 || m.TTL == 0) && (d.Due > now && m.Deliveries == 0 || d.Key != noKey && !m.Restored)
+	cannotWait := q.rules.ttl == 0 || m.TTL == 0
+	instant := cannotWait && (d.Due > now && m.Deliveries == 0 || d.Key != noKey && !m.Restored)
 	waits := d.Due != 0 || instant
 	if q.rules.limited && m.meetsLimits() && (q.refusesMessage(m) || (waits && q.fullOfWaiting(m.Size))) {
 		return q.refuse(now, m, fx)
@@ -131,6 +132,8 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	}
 	if d.Key != noKey {
 		q.tables.keys.add(d.Key, d.Seq)
+	}
+	if d.Key != noKey || d.Group != 0 && q.rules.grouped && q.logAll && !cannotWait {
 		q.tables.safety.keyed = d.Seq + 1
 	}
 	if q.ring.jump(q.ring.next); waits {

@@ -262,6 +262,16 @@ func TestWaiting_StaleTimersAreDroppedInSteps(t *testing.T) {
 	r.gets(3)
 }
 
+// A leader that its replicas do not answer may be deposed, and the new leader may have older messages of the group.
+func TestGroups_WaitForTheReplicas(t *testing.T) {
+	r := newRig(t, func(s *policy.Settings) { s.GroupBy = "account" })
+	r.LogAll(true)
+	r.offer(Message{Pos: 1, Group: 7}, Accepted)
+	r.gets()
+	r.SetReplicated(r.now, r.NextSeq(), &r.fx)
+	r.gets(1)
+}
+
 func TestGroups_DropHeadTakesTheOldest(t *testing.T) {
 	r := newRig(t, func(s *policy.Settings) { s.MaxLength, s.DeadLetter, s.GroupBy = 2, true, "g" })
 	r.offer(Message{Pos: 1, Group: 1}, Accepted)
