@@ -2,6 +2,7 @@ package node
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
 	"net/http"
 	"regexp"
@@ -52,6 +53,16 @@ func request(t testing.TB, address, method, path, body string) (status int, text
 func (n *Node) Ask(method, path, body string) []byte {
 	n.t.Helper()
 	return Ask(n.t, n.HTTP, method, path, body)
+}
+
+// EmptyBin erases what the bin keeps, so that the disk space of purged and deleted messages becomes free.
+func (n *Node) EmptyBin() {
+	n.t.Helper()
+	var removals []struct{ ID string }
+	must.OK(n.t, json.Unmarshal(n.Ask(http.MethodGet, "/api/bin", ""), &removals))
+	for _, r := range removals {
+		n.Ask(http.MethodDelete, "/api/bin/"+r.ID, "")
+	}
 }
 
 // Shows waits until the response to a GET matches each of some regular expressions.

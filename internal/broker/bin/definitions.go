@@ -242,7 +242,7 @@ func BindingOf(c meta.Command) (b meta.Binding, isBinding bool) {
 func (m *missing) needsBinding(b *meta.Binding) bool {
 	arguments := b.Arguments.Canonical()
 	text := fmt.Sprintf("the binding from '%s' to %s '%s' with the key '%s'", b.Source, b.DestinationType, b.Destination, b.Key)
-	if !m.isFirst(text, string(arguments)) {
+	if !m.isFirst(text, arguments) {
 		return false
 	}
 	comesWithVhost := m.declared[[2]string{"vhost", b.Vhost}]

@@ -43,7 +43,7 @@ func followSteps(t *testing.T, n *node.Node, r api.Removal) {
 		t.Fatalf("the undo prints %s", out)
 	}
 	script = regexp.MustCompile(`# For each .* run: (.*) QUEUE`).ReplaceAllString(script, "$1 replicated")
-	dir, err := os.MkdirTemp("", "steps") // short enough for the path of a socket
+	dir, err := os.MkdirTemp("", "steps") //nolint:usetesting // it must be short enough for the path of a socket
 	must.OK(t, err)
 	defer os.RemoveAll(dir)
 	must.OK(t, os.Symlink(amqpd.Command().Path, filepath.Join(dir, "amqpd")))

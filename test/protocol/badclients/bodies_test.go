@@ -156,6 +156,7 @@ func TestAbuse_ConsumerThatNeverReads(t *testing.T) {
 			if _, err := v.Channel().QueueDelete("unread", false, false, false); err != nil {
 				t.Fatal(err)
 			}
+			v.EmptyBin()
 			v.recovers(t)
 		})
 	}
