@@ -53,6 +53,11 @@ type Removal struct {
 	Steps []string `json:"steps"`
 }
 
+// NeedsTarget reports whether the messages cannot return to where they came from, so that an undo has to name a queue or stream.
+func (r *Removal) NeedsTarget() bool {
+	return r.Reason == Undefined || (r.Reason == LimitLowered && r.Kind == RemovedStream)
+}
+
 // Undone is the result of POST /api/bin/{id}/undo.
 type Undone struct {
 	Returned int64 `json:"returned"` // messages that are back in a queue

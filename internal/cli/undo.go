@@ -287,6 +287,8 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 		p.losses = append(p.losses, "Bind a queue to the exchange first. Otherwise these messages end in the bin again.")
 	case r.Reason == api.DeadLetters:
 		p.losses = append(p.losses, "Fix the queue's dead-letter exchange or its binding first. Otherwise these messages end in the bin again.")
+	case r.NeedsTarget():
+		p.losses = append(p.losses, "These messages keep their offsets, so they cannot return while the stream exists. Name another stream with --to.")
 	case r.Reason == api.LimitLowered:
 		p.losses = append(p.losses, "Raise the queue's limit first, if it is still too low. Only the messages that fit return, and the others stay in the bin.")
 	}

@@ -7,8 +7,8 @@
 // has one part for each queue whose messages it has taken, so only the removal of a virtual host has several parts. A part has
 // a Record, which says who removed what and when, and a list of blocks. A block has the entries of one step of the removal.
 //
-// A part may have files instead of blocks (files.go). Those are the leader's replica of a deleted stream (stream.go), or the data
-// that the node had before a reset.
+// A part may have files instead of blocks (files.go). Those are the leader's replica of a deleted stream, the segments that a
+// lowered limit has removed from a stream (both in stream.go), or the data that the node had before a reset.
 //
 // # References
 //

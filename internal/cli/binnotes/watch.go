@@ -114,9 +114,13 @@ func (w *Watch) added(ctx context.Context) (l Listing, letters []api.Removal, er
 
 func describe(removals []api.Removal) (lines []string) {
 	for _, r := range removals[:min(len(removals), mostTold)] {
+		target := ""
+		if r.NeedsTarget() {
+			target = " --to NAME"
+		}
 		lines = append(lines,
 			fmt.Sprintf("The bin keeps %s until %s.", Contents(&r), Clock(r.Until)),
-			fmt.Sprintf("  To undo: amqpd undo %s    To erase now: amqpd undo %[1]s --forget", r.ID))
+			fmt.Sprintf("  To undo: amqpd undo %s%s    To erase now: amqpd undo %[1]s --forget", r.ID, target))
 	}
 	if others := len(removals) - mostTold; others > 0 {
 		lines = append(lines, fmt.Sprintf("The bin also keeps %s. To list all, run: amqpd undo", terminal.Counted(int64(others), "further removal")))

@@ -68,3 +68,9 @@ export function warningsOf(r, elsewhere) {
  * @param {Removal} r
  */
 export const targetOf = (r) => (r.kind === 'stream' ? 'stream' : 'queue');
+
+/**
+ * Reports whether the messages cannot return to where they came from.
+ * @param {Removal} r
+ */
+export const needsTarget = (r) => r.reason === 'undefined' || (r.reason === 'limit-lowered' && r.kind === 'stream');

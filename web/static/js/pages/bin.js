@@ -1,7 +1,7 @@
 /** The removals that can be undone. */
 import { html } from '../core/dom.js';
 import { bytes, count, span, time } from '../core/format.js';
-import { contentsOf, reasonOf, targetOf } from '../domain/bin.js';
+import { contentsOf, needsTarget, reasonOf, targetOf } from '../domain/bin.js';
 import { Page, Badge, Card, Empty, Loaded, Note } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
 import { useScope } from '../ui/shell.js';
@@ -17,7 +17,7 @@ function Actions({ removal: r }) {
     <button type="button" class="btn small" aria-label=${`${label}: ${contentsOf(r)}`} onClick=${run}>${label}</button>`;
   return html`
     <div class="row own-line">
-      ${r.reason !== 'undefined' && button('Undo', () => undoRemoval(r))}
+      ${!needsTarget(r) && button('Undo', () => undoRemoval(r))}
       ${r.kind !== 'vhost' && r.messages > 0 && button(`Undo to another ${targetOf(r)}`, () => undoRemoval(r, true))}
       ${button('Forget', () => forgetRemoval(r))}
     </div>`;

@@ -3,7 +3,7 @@ import { html, useState } from '../core/dom.js';
 import { at, post, request } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
-import { contentsOf, targetOf, warningsOf } from '../domain/bin.js';
+import { contentsOf, needsTarget, targetOf, warningsOf } from '../domain/bin.js';
 import { Note } from './parts.js';
 import { Field, Form, useForm } from './forms.js';
 import { useVhosts } from './choices.js';
@@ -31,7 +31,7 @@ const Outcome = ({ undone, done }) => html`
     ${undone.expired > 0 && html`
       <${Note} tone="warn" title=${`The TTL of ${plural(undone.expired, 'message')} had run out`}>The queue has expired or dead-lettered them at once.<//>`}
     ${undone.skipped.length > 0 && html`
-      <ul class="bullets" aria-label="Skipped bindings">${undone.skipped.map((text) => html`<li class="break">Skipped: ${text}</li>`)}</ul>`}
+      <ul class="bullets" aria-label="Skipped definitions">${undone.skipped.map((text) => html`<li class="break">Skipped: ${text}</li>`)}</ul>`}
     ${undone.permissions.length > 0 && html`
       <${Note} tone="warn" title="The permissions are not back">A name may be another user’s by now. Grant these on the virtual host’s page.<//>
       <ul class="bullets" aria-label="Former permissions">${undone.permissions.map((p) => html`
@@ -93,7 +93,7 @@ const StepsDialog = ({ removal: r, done }) => html`
   <//>`;
 
 /** @param {Removal} removal @param {boolean} [elsewhere] asks for another queue */
-export const undoRemoval = (removal, elsewhere = false) => ask(removal.steps ? StepsDialog : UndoDialog, { removal, elsewhere });
+export const undoRemoval = (removal, elsewhere = needsTarget(removal)) => ask(removal.steps ? StepsDialog : UndoDialog, { removal, elsewhere });
 
 /** @param {Removal} r */
 export const forgetRemoval = (r) => confirm({
