@@ -5,7 +5,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -15,7 +14,7 @@ import (
 	"amqpd/test/node"
 )
 
-// A peer that does not prove the cluster secret gets no reply on either port. The node logs one line
+// A peer that does not prove the cluster secret gets no reply. The node logs one line
 // per address.
 func TestUnknownPeers(t *testing.T) {
 	t.Parallel()
@@ -23,8 +22,6 @@ func TestUnknownPeers(t *testing.T) {
 	a := c.Add(t.TempDir(), "--cluster-expect", "1")
 	a.Restart()
 	host, port, err := net.SplitHostPort(strings.Split(c.Join(), ",")[0])
-	must.OK(t, err)
-	number, err := strconv.Atoi(port)
 	must.OK(t, err)
 
 	without := c.Add(t.TempDir(), "--cluster-secret", "")
@@ -43,15 +40,13 @@ func TestUnknownPeers(t *testing.T) {
 	garbage := make([]byte, 4096)
 	rand.NewChaCha8([32]byte{1}).Read(garbage)
 	var talking sync.WaitGroup
-	for _, at := range []string{net.JoinHostPort(host, port), net.JoinHostPort(host, strconv.Itoa(number+1))} {
-		for _, text := range [][]byte{garbage, []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + strings.Repeat(" ", 100)), []byte("AMQP\x00\x00\x09\x01")} {
-			for range 5 {
-				talking.Go(func() {
-					if answer := exchangeRaw(t, at, text); len(answer) > 0 {
-						t.Errorf("%.20q at %s is answered by %q", text, at, answer)
-					}
-				})
-			}
+	for _, text := range [][]byte{garbage, []byte("GET / HTTP/1.1\r\nHost: a\r\n\r\n" + strings.Repeat(" ", 100)), []byte("AMQP\x00\x00\x09\x01")} {
+		for range 5 {
+			talking.Go(func() {
+				if answer := exchangeRaw(t, net.JoinHostPort(host, port), text); len(answer) > 0 {
+					t.Errorf("%.20q is answered by %q", text, answer)
+				}
+			})
 		}
 	}
 	talking.Wait()

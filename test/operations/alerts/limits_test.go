@@ -39,7 +39,9 @@ func TestLimits_EverySettingIsDecided(t *testing.T) {
 	flags := []string{
 		"--max-connections=50", "--max-channels=50", "--max-consumers-per-channel=2", "--max-vhosts=50", "--max-queues=50", "--max-exchanges=50",
 		`--parameter-limits={"shovel":5}`, `--link-tls={"certfile":"` + pem + `"}`,
-		"--web-amqp-max-connections=5", "--web-mqtt-max-connections=5", "--web-stomp-max-connections=5",
+	}
+	for name := range strings.FieldsSeq("web-amqp web-mqtt web-stomp mqtt stomp stream http https metrics metrics-tls") {
+		flags = append(flags, "--"+name+"-max-connections=50")
 	}
 	for name := range strings.FieldsSeq("amqps https mqtt metrics-tls web-amqp-tls web-mqtt-tls web-stomp-tls") {
 		flags = append(flags, "--"+name+"-listen=127.0.0.1:0")
