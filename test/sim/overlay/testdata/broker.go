@@ -138,7 +138,33 @@ func (t *batch) simProposes(command meta.Command) {
 
 // SimReferences checks the bin's own counts, and the references of the store.
 func (b *Broker) SimReferences() error {
-	return errors.Join(b.bin.Verify(), b.store.SimCheckReferences())
+	return errors.Join(b.bin.Verify(), b.store.SimCheckReferences(b.simWaitingLetters()))
+}
+
+// simWaitingLetters returns the dead letters and due messages that wait for a retry. Each has a reference besides that of its entry.
+func (b *Broker) simWaitingLetters() (positions []store.Pos) {
+	for _, v := range b.allVhosts() {
+		var queues []*localQueue
+		for _, r := range v.queues {
+			if q := r.here(); q != nil {
+				queues = append(queues, q)
+			}
+		}
+		for _, d := range v.delayed {
+			queues = append(queues, d.local()...)
+		}
+		seen := map[[2]uint64]bool{} // a letter may be on several lists
+		for _, q := range queues {
+			for _, x := range q.letters.retries {
+				for _, l := range x.list {
+					if key := [2]uint64{q.id, l.Seq}; !seen[key] {
+						seen[key], positions = true, append(positions, l.Pos)
+					}
+				}
+			}
+		}
+	}
+	return positions
 }
 
 // SimNotKept is BinStats().NotKept without the bin's lock.

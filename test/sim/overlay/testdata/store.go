@@ -104,8 +104,9 @@ func (s *Store) SimFollows(queue uint64) (done func()) {
 	return func() { delete(s.log.sim.follows, queue) }
 }
 
-// SimCheckReferences compares each segment's references with the live entries of its messages. The store must be at rest.
-func (s *Store) SimCheckReferences() error {
+// SimCheckReferences compares each segment's references with the live entries of its messages, and with the other references
+// that the caller knows of. The store must be at rest.
+func (s *Store) SimCheckReferences(others []Pos) error {
 	k := s.compactor
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -115,6 +116,9 @@ func (s *Store) SimCheckReferences() error {
 		if g := s.segments.get(e.Pos.segment()); !e.Note() && g != nil && g.has(e.Pos.offset()) {
 			entries[g.id]++
 		}
+	}
+	for _, pos := range others {
+		count(&Entry{Pos: pos})
 	}
 	for _, r := range k.runs {
 		err = errors.Join(err, s.eachBlock(r, func(b runBlock, payload []byte) error { return s.eachLive(b, payload, count) }))
