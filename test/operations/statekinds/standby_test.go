@@ -1,11 +1,14 @@
 package statekinds
 
 import (
+	"net/http"
 	"testing"
 
 	"amqpd/internal/api/statekinds"
 	"amqpd/internal/cli/standby"
+	"amqpd/test/internal/must"
 	"amqpd/test/internal/points"
+	"amqpd/test/node"
 )
 
 // The standby takes a point after each kind of state is made, and after each is used up. Every point equals a full backup.
@@ -20,7 +23,22 @@ func TestStandby_EveryPointEqualsABackup(t *testing.T) {
 	_ = c.ch.Close()
 	for _, k := range statekinds.Kinds {
 		samples[k.Name].check(connect(t, c.Node))
+		if k.Name == "stored offsets" {
+			settleOffsets(t, c.Node)
+		}
 		s.Equals(c.Node)
+	}
+}
+
+// settleOffsets stores the offsets of the sample's groups. After an acknowledgement the node does that a moment later, which could be
+// between a point and the backup that it is compared with.
+func settleOffsets(t *testing.T, n *node.Node) {
+	t.Helper()
+	for _, group := range []string{"none", "half"} {
+		must.Await(t, func() (bool, any) { // the node refuses until the group's member has left
+			status, text := n.Request(http.MethodPut, "/api/stream/%2F/groups/offsets/"+group, `{"offset":"next"}`)
+			return status < http.StatusMultipleChoices, string(text)
+		})
 	}
 }
 

@@ -73,6 +73,8 @@ func largePurge(x *trial) {
 // frequentPurges purges far more often than the bin has places, as a test suite does, after one mistake in another virtual host.
 func frequentPurges(x *trial) {
 	n := x.nodes[0]
+	n.Ask(http.MethodPut, "/api/vhosts/other", "")
+	n.Ask(http.MethodPut, "/api/permissions/other/guest", `{"configure":".*","write":".*","read":".*"}`)
 	other, err := n.DialTenant("other").Channel()
 	must.OK(x, err)
 	_, err = other.QueueDeclare("mistake", true, false, false, false, nil)
