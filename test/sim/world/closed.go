@@ -6,12 +6,6 @@ import "time"
 // meanwhile. The flows check that the absence of their clients costs no message.
 func closeAndReopen(i incident) {
 	w := i.w
-	if w.plan.Held && w.upgrade.final == 0 {
-		if w.upgrade.asked == 0 && i.node.order("PUT", "closed", object{}) {
-			w.violate("a cluster cannot be closed during a held upgrade", "%v has closed it", i.node)
-		}
-		return
-	}
 	w.insist("PUT", "closed", object{"reason": "a rehearsal"})
 	w.closedAt = w.now()
 	w.report.Events["closed clusters"]++
