@@ -16,7 +16,7 @@ import { plural } from '../core/format.js';
  * @property {boolean} incomplete
  * @property {boolean} vhost_replaced
  * @property {string[]} nodes
- * @property {string[]} [steps] for a directory, the commands that bring its messages back
+ * @property {string[]} steps for a directory, the commands that bring its messages back
  */
 
 /**

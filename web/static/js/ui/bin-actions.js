@@ -93,7 +93,7 @@ const StepsDialog = ({ removal: r, done }) => html`
   <//>`;
 
 /** @param {Removal} removal @param {boolean} [elsewhere] asks for another queue */
-export const undoRemoval = (removal, elsewhere = needsTarget(removal)) => ask(removal.steps ? StepsDialog : UndoDialog, { removal, elsewhere });
+export const undoRemoval = (removal, elsewhere = needsTarget(removal)) => ask(removal.kind === 'directory' ? StepsDialog : UndoDialog, { removal, elsewhere });
 
 /** @param {Removal} r */
 export const forgetRemoval = (r) => confirm({
