@@ -22,14 +22,20 @@ cp "$suites"/browser/* "$work"
 } >"$work/docs.js"
 use_broker --web-stomp-listen 127.0.0.1:0 --web-mqtt-listen 127.0.0.1:0
 
+# A page from a file has the origin "null", which any site can fake, so guest could not log in from there.
+"$python" -u -m http.server --bind 127.0.0.1 --directory "$work" 0 >"$work/pages.log" 2>&1 &
+pages=$!
+while kill -0 $pages 2>/dev/null && ! grep -q 'port [0-9]' "$work/pages.log"; do sleep 0.1; done
+port=$(sed -n 's/.* port \([0-9]*\) .*/\1/p' "$work/pages.log")
+
 log=$work/chromium.log
 timeout 90 chromium --headless --no-sandbox --disable-gpu --disable-background-networking --no-proxy-server \
 	--host-resolver-rules='MAP * ~NOTFOUND, EXCLUDE 127.0.0.1' --user-data-dir="$work/profile" --enable-logging=stderr --remote-debugging-port=0 \
-	"file://$work/page.html?stomp=$WEB_STOMP_PORT&mqtt=$WEB_MQTT_PORT" >"$log" 2>&1 &
+	"http://127.0.0.1:$port/page.html?stomp=$WEB_STOMP_PORT&mqtt=$WEB_MQTT_PORT" >"$log" 2>&1 &
 browser=$!
 while kill -0 $browser 2>/dev/null && ! grep -q '"RESULT end' "$log"; do sleep 0.2; done
-kill $browser 2>/dev/null
-wait $browser
+kill $browser $pages 2>/dev/null
+wait $browser $pages
 
 passed=$(grep -c '"RESULT ok ' "$log") failed=$(grep -c '"RESULT FAIL ' "$log")
 grep '"RESULT FAIL ' "$log"

@@ -260,6 +260,7 @@ func TestExact_ADroppedDuplicateIsNotCalledPublished(t *testing.T) {
 	p.fits("maybe-duplicate", "")
 
 	p.expect("status of 404")
+	p.expect("status of 503") // until the node counts as down
 	nodes[1].Kill()
 	p.visit("messages", "/", "once")
 	p.says("The queue is unavailable, so its messages cannot be counted")

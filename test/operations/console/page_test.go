@@ -269,7 +269,8 @@ func (p *page) follow(hash string) {
 	p.t.Helper()
 	var same bool
 	path, _, _ := strings.Cut(hash, "?")
-	p.eval("(() => { const same = (location.hash || '#/').split('?')[0] === "+text(path)+"; window.leftPage = same ? null : document.querySelector('h1'); location.hash = "+text(hash)+"; return same; })()", &same)
+	p.eval("(() => { const page = (h) => JSON.stringify(h.split('/').map((s) => { try { return decodeURIComponent(s); } catch { return s; } })); "+
+		"const same = page((location.hash || '#/').split('?')[0]) === page("+text(path)+"); window.leftPage = same ? null : document.querySelector('h1'); location.hash = "+text(hash)+"; return same; })()", &same)
 	p.until("the page to change", "document.querySelector('h1') && (!window.leftPage || document.querySelector('h1') !== window.leftPage)")
 	p.settles()
 }
