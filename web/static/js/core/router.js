@@ -16,7 +16,7 @@ function parseHash(hash) {
   const query = Object.fromEntries(new URLSearchParams(at < 0 ? '' : text.slice(at + 1)));
   const segments = path === '' ? [] : path.split('/').map(decode);
   // A typed address may have amqpd@host where href writes amqpd%40host. Both are one page, which must not be drawn anew.
-  return { segments, query, key: JSON.stringify(segments) };
+  return { segments, query, key: segments.map(encodeURIComponent).join('/') };
 }
 
 function decode(segment) {
