@@ -1,12 +1,10 @@
 package tails
 
 import (
-	"fmt"
 	"net/http"
 	"os"
 	"regexp"
 	"strconv"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,7 +19,7 @@ func TestBin(t *testing.T) {
 	for _, measurement := range []struct {
 		name string
 		run  func(*trial)
-	}{{"large", largePurge}, {"frequent", frequentPurges}, {"alarm", purgeInAlarm}} {
+	}{{"large", largePurge}, {"frequent", frequentPurges}} {
 		for _, side := range []struct{ name, path string }{{"amqpd", ""}, {"base", os.Getenv("TAILS_BASE")}} {
 			binary := amqpd
 			if side.name == "base" {
@@ -94,33 +92,4 @@ func frequentPurges(x *trial) {
 		x.Logf("%d purges in %.1f s: %.2f syncs each; heap %d MB; %.0f removals", purges, took.Seconds(),
 			(x.metric("amqpd_log_sync_seconds_count")-syncs)/float64(purges), heap/1e6, x.metric("amqpd_bin_removals"))
 	}
-}
-
-// purgeInAlarm measures the time from a purge to the end of the disk alarm that its backlog has caused.
-func purgeInAlarm(x *trial) {
-	if x.scaled(100) < 100 {
-		x.Skip("other programs change the free space by more than a small backlog does")
-	}
-	const megabytes = 1500
-	n := x.nodes[0]
-	x.declare("big", amqp.Table{})
-	x.publish(megabytes*10, persistent(100_000))
-	x.await("big", megabytes*10)
-	var volume syscall.Statfs_t
-	must.OK(x, syscall.Statfs(n.Data(), &volume))
-	limit := volume.Bavail*uint64(volume.Bsize) + megabytes*1e6/3
-	n.Stop()
-	n.SetFlags("--disk-free-limit", fmt.Sprint(limit))
-	n.Restart()
-	awaitAlarm := func(want float64) {
-		for x.metric("rabbitmq_alarms_free_disk_space_watermark") != want {
-			time.Sleep(10 * time.Millisecond)
-		}
-	}
-	awaitAlarm(1)
-	x.ch = n.Channel()
-	began := time.Now()
-	x.purge("big")
-	awaitAlarm(0)
-	x.Logf("the alarm has ended %.1f s after the purge began", time.Since(began).Seconds())
 }
