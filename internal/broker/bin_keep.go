@@ -163,7 +163,7 @@ func (q *localQueue) keepUntaken(t *batch, letters []deadLetter) {
 	t.inGroup(func(g *store.Group) { q.b.bin.AddAtOnce(g, record, entries) })
 }
 
-// noteUntaken records that no queue has the dead letter, unless one of those that it is offered to now accepts it.
+// noteUntaken records that no queue has the dead letter, unless a queue accepts the letter in this attempt.
 func (d *deadLetter) noteUntaken(why undelivered.Cause) {
 	if d.to == 0 && len(d.reached) == 0 {
 		d.untaken = why

@@ -22,10 +22,10 @@ const (
 	stepBytes    = 4 << 20
 	// callTime is the time after which GiveBack begins no further step, so that its caller can stop or show progress.
 	callTime = time.Second
-	// patience is how long a target may take nothing before the undo leaves the rest in the bin. Consumers may make room in
+	// stallTimeout is how long a target may take nothing before the undo leaves the rest in the bin. Consumers may make room in
 	// that time, and a queue that has just been declared gets its replicas.
-	patience   = 3 * time.Second
-	retryPause = 200 * time.Millisecond
+	stallTimeout = 3 * time.Second
+	retryPause   = 200 * time.Millisecond
 )
 
 // leftMeanwhile is the problem of an undo that cannot know whether all messages have returned.
@@ -135,7 +135,7 @@ func (u *undo) giveBack(p *part) bool {
 		if len(entries) > 0 {
 			outcome = u.step(p, entries)
 		}
-		isStalled := outcome.Stored == 0 && (time.Since(progressed) >= patience || b.node.Context().Err() != nil)
+		isStalled := outcome.Stored == 0 && (time.Since(progressed) >= stallTimeout || b.node.Context().Err() != nil)
 		switch {
 		case outcome.Unknown || (isStalled && len(entries) > 0):
 			u.giveUp(p, outcome.Problem)

@@ -56,7 +56,7 @@ func ReasonFor(why undelivered.Cause) (reason api.RemovalReason, isKept bool) {
 	return keptAs[why], keptAs[why] != notKept
 }
 
-// Record describes one part of a removal. It is stored as JSON and sent to other nodes, so its fields must keep their names.
+// Record describes one part of a removal. A record is stored as JSON and sent to other nodes, so no field may be renamed.
 type Record struct {
 	ID     string
 	Reason api.RemovalReason

@@ -191,7 +191,7 @@ func (u *undo) giveBackStream(p *part) bool {
 				u.openStream(p, to)
 			}
 			return true
-		case err != nil && (time.Since(progressed) >= patience || b.node.Context().Err() != nil):
+		case err != nil && (time.Since(progressed) >= stallTimeout || b.node.Context().Err() != nil):
 			u.giveUp(p, err.Error())
 			return true
 		case err != nil:

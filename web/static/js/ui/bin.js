@@ -51,7 +51,7 @@ export function BinOutlook({ scope }) {
  * Lists the bin before an action, and returns the function that reports what the bin has kept since. The action must work
  * without the bin, so this never fails.
  * @param {Scope} scope
- * @returns {Promise<(patience: number) => Promise<void>>} patience is the ms for which to wait for a removal, after which
+ * @returns {Promise<(timeout: number) => Promise<void>>} timeout is the ms for which to wait for a removal, after which
  * the report says that nothing was kept; it is 0 if the action may have removed nothing
  */
 export async function watchBin(scope) {
@@ -65,8 +65,8 @@ export async function watchBin(scope) {
     const letters = now.removals.filter((r) => r.reason === 'dead-letters' && r.messages > (known.get(r.id) ?? 0));
     return { ...now, letters, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'dead-letters') };
   };
-  return async (patience) => {
-    const deadline = Date.now() + (before.keptFor > 0 ? patience : 0);
+  return async (timeout) => {
+    const deadline = Date.now() + (before.keptFor > 0 ? timeout : 0);
     try {
       let bin = await added();
       while (bin.removals.length === 0 && Date.now() < deadline) {
@@ -74,8 +74,8 @@ export async function watchBin(scope) {
         bin = await added();
       }
       if (bin.removals.length > 0) sayKept(bin.removals, scope);
-      else if (patience > 0 && bin.letters.length > 0) sayKept(bin.letters, scope);
-      else if (patience > 0) sayNotKept(bin);
+      else if (timeout > 0 && bin.letters.length > 0) sayKept(bin.letters, scope);
+      else if (timeout > 0) sayNotKept(bin);
     } catch {
       say('The bin could not be read', 'The Bin page shows what it has kept.');
     }
@@ -102,22 +102,22 @@ function sayNotKept(bin) {
   else say('The bin has kept nothing of this that you may read', '“amqpd help run/undo” says what it keeps.');
 }
 
-/** The patience for an action that is known to remove messages before it is answered. */
+/** The timeout for an action that is known to remove messages before it is answered. */
 export const expected = lookTime;
 
 /**
  * Returns a question that also says beforehand whether its action can be undone, and afterwards how.
  * @template {{run: (...args: *[]) => Promise<*>, more?: (close: Function) => *}} Q
- * @param {Scope} scope @param {number} patience as for watchBin @param {Q} question
+ * @param {Scope} scope @param {number} timeout as for watchBin @param {Q} question
  * @returns {Q}
  */
-export const withBin = (scope, patience, question) => ({
+export const withBin = (scope, timeout, question) => ({
   ...question,
   lostTitle: 'What will be removed',
   more: (close) => html`<${BinOutlook} scope=${scope} />${question.more?.(close)}`,
   run: async (...args) => {
     const report = await watchBin(scope);
     await question.run(...args);
-    report(patience);
+    report(timeout);
   },
 });
