@@ -36,7 +36,10 @@ const columns = [
     id: 'what', label: 'What', by: reasonOf,
     cell: (r) => html`${reasonOf(r)} ${r.incomplete && html`<${Badge} tone="warn">partly kept<//>`}${r.user && html`<span class="sub break">by ${r.user}</span>`}`,
   },
-  { id: 'messages', label: 'Messages', num: true, by: (r) => r.messages, cell: (r) => html`${r.kind === 'directory' ? '' : count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>` },
+  {
+    id: 'messages', label: 'Messages', num: true, by: (r) => r.messages,
+    cell: (r) => html`${r.kind === 'directory' ? '' : count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>`,
+  },
   { id: 'at', label: 'Removed', by: (r) => Date.parse(r.at), cell: (r) => html`${time(r.at)}<span class="sub">kept until ${time(r.until)}</span>` },
   { id: 'act', label: '', act: true, cell: (r) => html`<${Actions} removal=${r} />` },
 ];
