@@ -145,7 +145,7 @@ long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCo
 long.serial-costs = AMQPD_LONG=1 $(RUN) 15m -run SerialCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
-# A purge of ten million messages, and thousands of small purges, beside a release without a bin: BASE=/path/to/amqpd.
+# A purge of ten million messages, thousands of small purges, and a purge during a disk alarm, beside a release without a bin: BASE=/path/to/amqpd.
 long.bin-costs = TAILS_PERCENT=100 TAILS_BASE=$(BASE) $(RUN) 30m -run TestBin ./test/perf/tails
 # The worst delay of a steady flow beside a purge, a new limit, a move of 200 queues, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
 # It fails above a delay of MAX_MS, or a peak of MAX_MB.

@@ -1,8 +1,10 @@
 package tails
 
 import (
+	"errors"
 	"net/http"
 	"os"
+	"os/exec"
 	"regexp"
 	"strconv"
 	"testing"
@@ -18,8 +20,13 @@ import (
 func TestBin(t *testing.T) {
 	for _, measurement := range []struct {
 		name string
+		data func(*testing.T) string // returns the node's data directory
 		run  func(*trial)
-	}{{"large", largePurge}, {"frequent", frequentPurges}} {
+	}{
+		{"large", (*testing.T).TempDir, largePurge},
+		{"frequent", (*testing.T).TempDir, frequentPurges},
+		{"alarm", smallVolume, purgeInAlarm},
+	} {
 		for _, side := range []struct{ name, path string }{{"amqpd", ""}, {"base", os.Getenv("TAILS_BASE")}} {
 			binary := amqpd
 			if side.name == "base" {
@@ -29,7 +36,7 @@ func TestBin(t *testing.T) {
 				binary = node.At(side.path)
 			}
 			t.Run(measurement.name+"/"+side.name, func(t *testing.T) {
-				x := &trial{T: t, nodes: []*node.Node{binary.Start(t)}}
+				x := &trial{T: t, nodes: []*node.Node{binary.StartAt(t, measurement.data(t))}}
 				x.ch = x.nodes[0].Channel()
 				measurement.run(x)
 			})
@@ -92,4 +99,42 @@ func frequentPurges(x *trial) {
 		x.Logf("%d purges in %.1f s: %.2f syncs each; heap %d MB; %.0f removals", purges, took.Seconds(),
 			(x.metric("amqpd_log_sync_seconds_count")-syncs)/float64(purges), heap/1e6, x.metric("amqpd_bin_removals"))
 	}
+}
+
+// smallVolume returns a directory on a volume of 500 MB, which a backlog fills within seconds.
+func smallVolume(t *testing.T) string {
+	volume := t.TempDir()
+	err := exec.Command("mount", "-t", "tmpfs", "-o", "size=500M", "amqpd-test", volume).Run()
+	if err != nil {
+		t.Skip("mounting a volume needs root")
+	}
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", volume).Run() })
+	return volume + "/data"
+}
+
+// purgeInAlarm measures the time from a purge to the end of the disk alarm that the purged backlog has caused.
+func purgeInAlarm(x *trial) {
+	alarm := func() bool { return x.metric("rabbitmq_alarms_free_disk_space_watermark") == 1 }
+	x.declare("big", amqp.Table{})
+	publisher := x.nodes[0].Channel()
+	go func() {
+		for range 5000 { // more than the volume holds, so the alarm blocks this publisher
+			_ = publisher.Publish("", "big", false, false, persistent(100_000))
+		}
+	}()
+	must.Within(x, time.Minute, func() error {
+		if !alarm() {
+			return errors.New("no disk alarm")
+		}
+		return nil
+	})
+	began := time.Now()
+	x.purge("big")
+	for alarm() {
+		if time.Since(began) > time.Minute {
+			x.Fatal("the alarm does not end")
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	x.Logf("the alarm has ended %.2f s after the purge began", time.Since(began).Seconds())
 }
