@@ -260,7 +260,7 @@ const noEffect = "but has no effect"
 var formNames = [...]string{
 	policy.FormAny: "any", policy.FormInteger: "integer", policy.FormText: "text", policy.FormName: "text", policy.FormWord: "choice",
 	policy.FormFlag: "boolean", policy.FormAge: "age", policy.FormNodes: "nodes", policy.FormCount: "integer or choice",
-	policy.FormOffset: "offset", policy.FormCredit: "table", policy.FormNumber: "number",
+	policy.FormOffset: "offset", policy.FormCredit: "table", policy.FormNumber: "number", policy.FormRate: "rate",
 }
 
 // keyCheck returns the validation rule of the policy key or, if the row has none, of the argument.

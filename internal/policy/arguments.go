@@ -188,9 +188,10 @@ func (r *Row) check(args amqp.Table) *ArgumentError {
 	if f.text != "" && r.Arg.Want != "" {
 		f.text = "it must be " + r.Arg.Want + ", not " + v.Describe()
 	}
-	if f.text == "" && r.Arg.Excludes != "" {
-		if _, present := args.Get(r.Arg.Excludes); present {
-			f.text = "it cannot be combined with " + r.Arg.Excludes
+	for _, other := range r.Arg.Excludes {
+		_, present := args.Get(other)
+		if present && f.text == "" {
+			f.text = "it cannot be combined with " + other
 		}
 	}
 	if f.text == "" && r.Arg.Needs != "" {

@@ -28,6 +28,7 @@ const (
 	FormCredit       // a table, which is not checked here
 	FormNone         // the argument or policy key does not exist
 	FormNumber       // a finite number of any type, at least Min
+	FormRate         // a string that ParseRate accepts
 )
 
 // Stage determines when an argument is checked during a declaration. The order matters because only
@@ -59,9 +60,9 @@ type Check struct {
 
 	Want string // describes the valid values, for one text that replaces all of the above
 
-	Needs    string // another argument that must also be present
-	Lacking  string // text for when Needs is missing
-	Excludes string // another argument that must be absent
+	Needs    string   // another argument that must also be present
+	Lacking  string   // text for when Needs is missing
+	Excludes []string // other arguments that must be absent
 
 	Whole bool  // Low, High and Wrong are complete texts
 	Crash bool  // an invalid value closes the connection with 541
@@ -139,6 +140,11 @@ func (c *Check) fault(typeName string, v any) fault {
 		return c.textFault(typeName)
 	case FormNumber:
 		if n, ok := numberOf(v); !ok || n < float64(c.Min) {
+			return c.wrong()
+		}
+	case FormRate:
+		_, ok := rateOf(v)
+		if !ok {
 			return c.wrong()
 		}
 	case FormWord:

@@ -26,6 +26,7 @@ func InForce(g int, args amqp.Table, effective Definition, s *Settings) Definiti
 			values[key] = limit
 		}
 	}
+	s.dropIdleTurnKeys(values)
 	if s.MaxAge < 0 {
 		delete(values, "max-age")
 	}

@@ -105,9 +105,14 @@ func (r *Row) valueIn(d Definition) any {
 }
 
 // choose picks between an argument and a policy value, or between a policy value and an operator
-// policy value. Unless the rule is ArgumentWins, second wins if the two are not both numbers.
+// policy value. Unless the rule is ArgumentWins, second wins if the two are not both numbers or both rates.
 func (r Rule) choose(first, second any) any {
 	if r == ArgumentWins {
+		return first
+	}
+	rate, isRate := rateOf(first)
+	other, _ := rateOf(second)
+	if r == Minimum && isRate && rate.Interval() > other.Interval() {
 		return first
 	}
 	a, aNumber := first.(int64)
@@ -131,6 +136,9 @@ func (r Rule) choose(first, second any) any {
 // reconcile replaces the settings that a queue does not support with their fallbacks (amqp-behaviour
 // §4.4, §5.8).
 func (s *Settings) reconcile() {
+	if s.Fair.By == "" || s.FairConflict() != "" {
+		s.Fair = Fair{}
+	}
 	if s.Kind == Classic && !s.Retry.On {
 		s.DeliveryLimit, s.unlimitedDeliveries = -1, false
 	}

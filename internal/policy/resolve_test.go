@@ -109,6 +109,8 @@ func sampleValues(row *Row) (low, high any) {
 		return c.Words[0], c.Words[1]
 	case FormFlag:
 		return false, true
+	case FormRate:
+		return "1/s", "2/s"
 	case FormAge:
 		return "1s", "2s"
 	case FormNodes:

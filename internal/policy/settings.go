@@ -85,6 +85,9 @@ type Settings struct {
 	CheckKey         string
 	HasCheckKey      bool
 
+	DeliveryRate Rate // for all consumers together
+	Fair         Fair
+
 	// Behaviours of quorum queues in later generations; see InGeneration.
 	TwoPriorities    bool // messages with a priority above 4 are preferred
 	ActivePreempts   bool // a consumer with a higher priority replaces the single active consumer

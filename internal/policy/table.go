@@ -66,7 +66,7 @@ type Row struct {
 	ClassicWith string
 	// Alias is a second name of the policy key, or "". Key wins if a policy has both.
 	Alias string
-	// Delivery marks the rows of table_delivery.go. Earlier releases stored their values unchecked and
+	// Delivery marks the rows of table_delivery.go and table_turns.go. Earlier releases stored their values unchecked and
 	// ignored them. So an invalid value is an error only when it is new, and is otherwise ignored.
 	Delivery bool
 
@@ -127,7 +127,7 @@ const (
 // declaration. It must not be modified.
 //
 // To add an argument or key, add a row here and the code that acts on its setting.
-var Table = slices.Concat(rabbitRows, deliveryRows, []Row{healthRow})
+var Table = slices.Concat(rabbitRows, deliveryRows, turnRows, []Row{healthRow})
 
 // rabbitRows is the part of Table that follows RabbitMQ's rules and error texts.
 var rabbitRows = []Row{

@@ -87,7 +87,7 @@ var deliveryRows = completed([]Row{
 	{
 		Argument: "x-group-by",
 		Doc:      "Delivers messages with the same value of this header, or of routing_key or correlation_id, one at a time and in order.",
-		Arg:      Check{Form: FormName, Min: 1, Want: "the name of a header, routing_key or correlation_id", Excludes: "x-max-priority"},
+		Arg:      Check{Form: FormName, Min: 1, Want: "the name of a header, routing_key or correlation_id", Excludes: []string{"x-max-priority"}},
 		Kinds:    [kinds]Use{Classic: {Position: 15}, Quorum: {Position: 16}},
 		Set:      text(func(s *Settings, name string) { s.GroupBy = name }),
 	},

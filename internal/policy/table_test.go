@@ -136,7 +136,8 @@ func TestOperatorKeys(t *testing.T) {
 	}
 	slices.Sort(keys)
 	want := "delayed-retry-max delayed-retry-min delayed-retry-multiplier delayed-retry-type " +
-		"delivery-limit expires ha-min-in-sync health max-in-memory-bytes max-in-memory-length max-length " +
+		"delivery-limit expires fair-by fair-max-rate fair-max-unacked ha-min-in-sync health max-delivery-rate " +
+		"max-in-memory-bytes max-in-memory-length max-length " +
 		"max-length-bytes message-ttl overflow queue-master-locator queue-version target-group-size"
 	if got := strings.Join(keys, " "); got != want {
 		t.Errorf("got %s\nwant %s", got, want)

@@ -225,6 +225,9 @@ func definitionFault(d Definition, may allowedKeys) string {
 	if fault := federationFault(d); fault != "" && !may.operator && !may.any {
 		return fault
 	}
+	if fairFault(d) != "" && !may.any {
+		return fairFault(d)
+	}
 	if len(unknown) > 0 {
 		return pairsTerm(d, unknown) + " are not recognised policy settings"
 	}

@@ -74,6 +74,7 @@ func settingForms() (arguments, definition form) {
 var typeOfForm = map[policy.Form]valueType{
 	policy.FormInteger: aNumber, policy.FormNumber: aNumber, policy.FormCount: aNumberOrWord, policy.FormNodes: aNumberOrWord,
 	policy.FormText: aText, policy.FormName: aText, policy.FormWord: aText, policy.FormAge: aText, policy.FormFlag: aFlag,
+	policy.FormRate: aText,
 }
 
 func formOfCheck(c policy.Check) form {
