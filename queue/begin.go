@@ -38,6 +38,7 @@ func (q *Queue) Begin(now int64, fx *Effects) {
 	}
 	q.readLetterNotes(fx)
 	q.trim(fx)
+	q.reviewFairness()
 }
 
 // eachDetailed calls f for the chunks with details, in order. f may remove entries but not add any.
@@ -198,7 +199,7 @@ func (q *Queue) dropTables(fx *Effects) {
 			q.hold(c.seq(lowest(set)), &c.slots[lowest(set)&slotMask])
 		}
 		d.clearLeaderColumns(c.live)
-		for _, m := range [...]mark{markRemembered, markLeft, markLetter} {
+		for _, m := range [...]mark{markRemembered, markLeft, markLetter, markLined, markHeld} {
 			q.ring.unmarkAll(d, c.live, m)
 		}
 		unlogged := uint64(0)

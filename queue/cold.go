@@ -60,9 +60,10 @@ func (r *ring) touch(c *chunk) {
 
 // warmSize returns the number of recently unpacked chunks to keep that way. Waiting messages become due in any
 // order, so each that a consumer holds is in a chunk of its own, which should stay unpacked until the acknowledgement.
+// The turns of a fair queue jump through its backlog in the same way.
 func (r *ring) warmSize() int {
 	const scattered = 64 // times near.warm: 6 MB
-	return min(max(r.count(markWaiting)>>slotBits/4, near.warm), scattered*near.warm)
+	return min(max((r.count(markWaiting)+r.count(markLined))>>slotBits/4, near.warm), scattered*near.warm)
 }
 
 func (r *ring) warmUp(c *chunk) {

@@ -85,7 +85,7 @@ func (c *Consumer) HasRoom() bool { return c.state == waiting }
 func (c *Consumer) Active() bool { return c.state != unsubscribed && c.state != standby }
 
 // Subscribe adds a consumer and starts delivering to it. The broker must send consume-ok before it
-// performs the effects. The error is ErrExclusive (amqp-behaviour §5.4), ErrTooManyViews or ErrDeleted.
+// performs the effects. The error is ErrExclusive (amqp-behaviour §5.4), ErrTooManyViews, ErrFairFilter or ErrDeleted.
 func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 	switch {
 	case q.deleted:
@@ -96,6 +96,8 @@ func (q *Queue) Subscribe(now int64, c *Consumer, fx *Effects) error {
 		return q.subscribeBrowser(now, c, fx)
 	case q.kind.exclusive && (q.exclusive != nil || c.Exclusive && (q.singleActive || q.consumers.Len() > 0)):
 		return ErrExclusive
+	case c.Filter != nil && q.rules.fair:
+		return ErrFairFilter
 	}
 	if err := q.openView(c); err != nil {
 		return err

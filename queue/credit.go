@@ -116,7 +116,8 @@ func (q *Queue) reportActivity(c *Consumer, send func(*Consumer, Report)) {
 // hasMoreFor reports whether a message may be delivered to c without another publish or settlement.
 func (q *Queue) hasMoreFor(c *Consumer) bool {
 	pending := q.Requeuing() || q.Purging() && q.ring.count(markBlocked) > 0 // a later step may make one ready
-	return c.group != nil && !q.Paused() && (pending || q.nextFor(c) != 0 || c.view != nil && !c.view.complete())
+	heldBack := q.Paused() || (q.Throttled() && !c.Browses)
+	return c.group != nil && !heldBack && (pending || q.nextFor(c) != 0 || c.view != nil && !c.view.complete())
 }
 
 func (q *Queue) availableTo(c *Consumer) (n int) {

@@ -28,6 +28,7 @@ func (q *Queue) dispatch(now int64, fx *Effects) { q.dispatchAsOf(now, now, fx) 
 // dispatchAsOf is dispatch for which only the messages count as expired that were at the time asOf.
 func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 	q.enter(now, fx)
+	q.followRates(now)
 	if q.headUnknown() {
 		return
 	}
@@ -56,7 +57,7 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 		if q.stopped(level) || !fx.keepsInMemory(e) && q.lacks(e, forDelivery, now) {
 			return
 		}
-		if q.hasStickyGroups() && q.serveHolder(in.seq(slot), fx) {
+		if q.hasStickyGroups() && q.serveHolder(now, in.seq(slot), fx) {
 			left--
 			continue
 		}
@@ -67,18 +68,19 @@ func (q *Queue) dispatchAsOf(now, asOf int64, fx *Effects) {
 		d := grow(&fx.Deliver)
 		d.Consumer = c
 		q.takeHead(d, level, in, slot, c.NoAck, fx)
-		q.delivered(c)
+		q.delivered(now, c)
 	}
 	q.unfinished = q.unfinished || q.stepped && left == 0
 }
 
 // delivered counts a delivery to c and advances the rotation.
-func (q *Queue) delivered(c *Consumer) {
+func (q *Queue) delivered(now int64, c *Consumer) {
 	if c.NoAck {
 		q.counts.DeliveredNoAck++
 	} else {
 		q.counts.Delivered++
 	}
+	q.spendRate(now)
 	q.rotation.served(c)
 }
 
@@ -109,6 +111,9 @@ func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bo
 	}
 	q.readyBytes -= int64(d.Size)
 	q.unackedBytes += int64(d.Size)
+	if q.isFair() {
+		q.takeFromLine(d.Seq, true)
+	}
 	if d.Stays = noAck && q.logAll; noAck && !d.Stays {
 		q.discard(c, 1<<slot, settled, fx)
 		q.trim(fx)
@@ -117,6 +122,7 @@ func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bo
 		q.trim(fx)
 	} else if q.tables != nil {
 		q.stick(d.Consumer, d.Seq)
+		q.chooseTurn()
 	}
 }
 
@@ -168,7 +174,7 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 		d.Acquired = q.Acquired(0, m.Deliveries)
 		d.countDoubt(false)
 	}
-	q.delivered(c)
+	q.delivered(now, c)
 }
 
 // PassThrough is the fast path to a no-ack consumer. It counts a message of size bytes as published
@@ -189,6 +195,7 @@ func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
 			q.counts.DeliveredNoAck++
 			q.passed = q.ring.next
 			q.endTurn(normalLevel)
+			q.spendRate(now)
 			if c.Credit == nil { // saves the call
 				c.group.line.rotate()
 			} else {
@@ -216,6 +223,7 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 	if q.enter(now, fx); q.tables != nil {
 		q.runTimers(fx)
 	}
+	q.followRates(now)
 	for q.expireHeads(now, fx) { // expire everything due, so that get-empty is accurate
 	}
 	if q.Purging() && q.ring.ready == 0 && q.Ready() > 0 { // they may be behind purged messages of their groups
@@ -224,7 +232,7 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 	if q.unfinished {
 		return Delivery{}, false
 	}
-	if q.ring.ready == 0 || q.Paused() || q.stopped(q.headLevel()) {
+	if q.ring.ready == 0 || q.rotation.stopped() || q.stopped(q.headLevel()) {
 		q.counts.GotNothing++
 		return Delivery{}, false
 	}
@@ -239,5 +247,6 @@ func (q *Queue) Get(now int64, noAck bool, fx *Effects) (Delivery, bool) {
 	}
 	var d Delivery
 	q.takeHead(&d, q.headLevel(), c, slot, noAck, fx)
+	q.spendRate(now)
 	return d, true
 }

@@ -34,11 +34,13 @@ type mark uint8
 const (
 	markNote       mark = iota // it is a note
 	markWaiting                // the message is delayed, prepared, or before its retry
-	markBlocked                // the message is behind the head of its group; it counts as ready
+	markBlocked                // the message is behind the head of its group, or waits for its turn; it counts as ready
 	markUndecided              // with markWaiting: the message needs a decision from a client
 	markRemembered             // with markNote: it holds the key of a message that has left
 	markLeft                   // the message has left the queue, but its entry remains for a while; see Queue.depart
 	markLetter                 // the message is counted in tables.letters
+	markLined                  // the message of a fair queue is in the line of its key: it is blocked, or its turn is next
+	markHeld                   // the message of a fair queue counts among the unacknowledged ones of its key
 	marks
 )
 
@@ -194,6 +196,19 @@ func (r *ring) mark(seq uint64, m mark) {
 	if t.counts[m]++; t.counts[m] == 1 || seq < t.from[m] {
 		t.from[m] = seq
 	}
+}
+
+// markAll is mark for the slots in set, of which none may have that mark.
+func (r *ring) markAll(d *details, set uint64, m mark) {
+	if set == 0 {
+		return
+	}
+	t, first := r.details, d.num<<slotBits|lowest(set)
+	if t.counts[m] == 0 || first < t.from[m] {
+		t.from[m] = first
+	}
+	d.marks[m] |= set
+	t.counts[m] += bits.OnesCount64(set)
 }
 
 // unmark removes a mark from entry seq, and reports whether it had it.

@@ -46,6 +46,11 @@
 // and a group is delivered one message at a time. tables.go has the overview. A queue that uses none of this
 // has no tables, and pays a comparison per operation. In the queue of a delayed exchange all messages wait (delay.go).
 //
+// # Rates and turns
+//
+// A queue may limit the rate of its deliveries (rate.go). In a fair queue each message has a key, and the keys take turns (fair.go).
+// Neither is logged or replicated. undelivered.go keeps the messages that were only overtaken from being marked as redelivered.
+//
 // # Credit, filters and browsers
 //
 // A consumer may have a limit on its number of deliveries (credit.go). One with a filter, or one that only browses,

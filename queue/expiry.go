@@ -36,10 +36,13 @@ func (q *Queue) overdue(now int64, m *Message) bool {
 // expireHeads removes up to stepEntries expired messages from the heads of the levels, and reports whether it removed
 // any. If more are due, Deadline is in the past and the next Tick continues.
 func (q *Queue) expireHeads(now int64, fx *Effects) bool {
-	if !q.deadlines || q.ring.ready == 0 || q.suspended {
+	if !q.deadlines || q.Ready() == 0 || q.suspended {
 		return false
 	}
 	left := stepEntries
+	if q.isFair() {
+		left -= q.expireLined(now, left, fx)
+	}
 	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {
 		left -= q.expireHead(level, now, left, fx)
 	}
@@ -86,7 +89,7 @@ func (q *Queue) Tick(now int64, fx *Effects) {
 		q.forgetOldKeys(fx)
 		q.endDisconnected(now, fx)
 	}
-	q.stall.tickDue = false
+	q.tickDue = false
 	q.resumeWork(now, fx)
 	q.dispatch(now, fx) // an earlier dispatch may have stopped at stepEntries
 	if q.stepped && !q.limitsLater {
@@ -116,16 +119,27 @@ func (q *Queue) HasDue(now int64) bool {
 	if q.unfinished || q.timerDue(now) {
 		return true
 	}
-	if !q.deadlines || q.ring.ready == 0 {
+	if !q.deadlines {
 		return false
+	}
+	due := q.nextExpiry()
+	return due != 0 && due <= now
+}
+
+// nextExpiry returns the earliest deadline among the messages that can expire where they are, or 0.
+func (q *Queue) nextExpiry() (due int64) {
+	_, lined := q.oldestLined()
+	if lined != nil {
+		due = lined.expiry
+	}
+	if q.ring.ready == 0 {
+		return due
 	}
 	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {
 		c, slot := q.ring.head(level)
-		if c.slots[slot].expired(now) {
-			return true
-		}
+		due = sooner(due, c.slots[slot].expiry)
 	}
-	return false
+	return due
 }
 
 // MayExpire reports whether the x-expires timer is running. It does not run while there are consumers.
@@ -147,6 +161,9 @@ func (q *Queue) Deadline() int64 {
 		}
 	}
 	due = sooner(due, q.firstDisconnected().deadline())
+	if q.rate != nil || q.tables != nil {
+		due = sooner(due, q.rateDeadline())
+	}
 	if q.Stalled() {
 		return due
 	}
@@ -156,12 +173,8 @@ func (q *Queue) Deadline() int64 {
 	if q.tables != nil {
 		due = sooner(due, q.tablesDeadline())
 	}
-	if !q.deadlines || q.ring.ready == 0 || q.suspended {
+	if !q.deadlines || q.suspended {
 		return due
 	}
-	for level := q.ring.top(); level >= 0; level = q.ring.under(level) {
-		c, slot := q.ring.head(level)
-		due = sooner(due, c.slots[slot].expiry)
-	}
-	return due
+	return sooner(due, q.nextExpiry())
 }

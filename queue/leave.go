@@ -88,6 +88,7 @@ func (q *Queue) removeConsumers(now int64, cs []*Consumer) {
 	if !gone {
 		return
 	}
+	q.reviewFairness() // the last consumer with a filter may have left
 	if q.consumers.Len() == 0 {
 		q.Touch(now)
 	}

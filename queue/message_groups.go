@@ -46,11 +46,10 @@ func (t *groupTable) join(group, seq uint64) (first bool) {
 	return !exists
 }
 
-// joinGroup is join, unless the group is sticky. One that Begin has listed before a policy made groups sticky stays
-// listed until it is empty: a message outside the list could be blocked behind its head, and would never be woken.
+// joinGroup is join in a queue with ordered groups. In any other queue, the hash is that of a sticky group or of a fair queue's key,
+// or it is left from a time when the queue had those.
 func (q *Queue) joinGroup(group, seq uint64) (first bool) {
-	t := &q.tables.groups
-	return q.rules.sticky && t.of[group].head == 0 || t.join(group, seq)
+	return !q.rules.grouped || q.tables.groups.join(group, seq)
 }
 
 // leaveGroup removes message seq from its group. If it was the head, the next one becomes ready, unless that one
@@ -127,15 +126,24 @@ func (q *Queue) endClaim(group, seq uint64) {
 	}
 }
 
-// place makes the unacknowledged message seq ready, or blocked if its group has an older one.
+// place makes the unacknowledged message seq ready, or blocked if its group has an older one or its key must take a turn.
 func (q *Queue) place(seq uint64) {
 	size := int64(q.ring.at(seq).size)
 	q.unackedBytes -= size
 	q.readyBytes += size
-	if q.behindHead(seq) {
-		q.ring.mark(seq, markBlocked)
+	group := q.ring.detailsOf(seq).group.get(seq)
+	if q.takesTurns(group) || q.behindHead(seq) {
+		q.block(group, seq)
 	} else {
 		q.ring.backOne(seq)
+	}
+}
+
+// block makes message seq wait behind the head of its group, or in the line of its key.
+func (q *Queue) block(group, seq uint64) {
+	q.ring.mark(seq, markBlocked)
+	if q.takesTurns(group) {
+		q.joinLine(group, seq)
 	}
 }
 

@@ -88,7 +88,7 @@ func (q *Queue) headOf(level int) uint64 {
 
 // Demand returns how many messages the waiting consumers have room for, or most if that is less.
 func (q *Queue) Demand(most int) (n int) {
-	if q.Paused() {
+	if q.rotation.stopped() {
 		return 0
 	}
 	for _, g := range q.rotation.groups {
@@ -139,6 +139,7 @@ func (q *Queue) Follow(fx *Effects) {
 	q.exclusive, q.active, q.limitsDue, q.suspended = nil, nil, false, false
 	q.turn, q.source, q.stall, q.asking = 0, nil, stall{}, nil
 	q.forgetOrder()
+	q.restartRate()
 	if q.tables != nil {
 		q.dropTables(fx)
 	}

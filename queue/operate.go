@@ -4,10 +4,10 @@ import "amqpd/store"
 
 // SetPaused stops or resumes deliveries, and makes Get find nothing meanwhile. Consumers stay subscribed and can settle
 // what they hold. Expiry and limits go on. After resuming, the caller must call Dispatch.
-func (q *Queue) SetPaused(paused bool) { q.rotation.paused = paused }
+func (q *Queue) SetPaused(paused bool) { q.rotation.stop(byOperator, paused) }
 
 // Paused returns the value last passed to SetPaused.
-func (q *Queue) Paused() bool { return q.rotation.paused }
+func (q *Queue) Paused() bool { return q.rotation.stops&byOperator != 0 }
 
 // Action is what an operator does to one message.
 type Action uint8

@@ -28,6 +28,9 @@ func (q *Queue) Purge(now int64, fx *Effects) int {
 		t.times.Clear()
 		t.suspect.Clear()
 	}
+	if q.isFair() {
+		t.fair.clearLines(now)
+	}
 	q.purgeSome(fx)
 	if q.Purging() && (q.logsNotes() || q.loggedCount > 0) {
 		q.settlePurged(fx)
@@ -47,6 +50,7 @@ func (r *ring) markPurged() {
 		c.purged |= c.ready | d.marks[markRemembered] | r.unmarkAll(d, c.live, markWaiting) | r.unmarkAll(d, c.live, markBlocked)
 		c.ready = 0
 		r.unmarkAll(d, c.live, markUndecided)
+		r.unmarkAll(d, c.live, markLined)
 	}
 }
 

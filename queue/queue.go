@@ -40,7 +40,9 @@ type Queue struct {
 	tables  *tables  // nil until an entry has details
 	summary *summary // nil unless a scan has left one
 	source  Source   // or nil
+	rate    *rate    // nil without a delivery rate
 	stall   stall
+	tickDue bool // for Verify: the stall is over, and Loaded has left the deliveries to a Tick
 
 	// The work that earlier steps have left; see step.go.
 	unfinished bool     // see Unfinished
@@ -137,6 +139,7 @@ func New(id uint64, durable bool, s policy.Settings) *Queue {
 	q := &Queue{id: id, durable: durable, kind: &kinds[s.Kind], singleActive: s.SingleActiveConsumer, ceiling: NoCeiling}
 	q.twoPriorities, q.preempts = s.TwoPriorities && q.kind.moves, s.ActivePreempts
 	q.rules = q.kind.rules(&s)
+	q.setRate(0, s.DeliveryRate)
 	q.ring.next = 1
 	q.strict = s.StrictPriorities && q.kind.moves
 	n := q.kind.levels
@@ -173,7 +176,7 @@ func (q *Queue) Restore(entries []store.Entry, next uint64) {
 		detailed := r.Due != 0 || r.Group|r.About != 0 || r.Key != noKey
 		if detailed {
 			q.useTables(0)
-			q.tables.built = false
+			q.tables.built, q.tables.fair = false, nil
 			if isNote(r) {
 				q.pushNote(r)
 				continue
@@ -197,9 +200,11 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	if q.deleted {
 		return
 	}
-	before := q.rules
+	before, heldBack := q.rules, q.Throttled() || q.isFair()
 	q.rules = q.kind.rules(&s)
 	q.enter(now, fx)
+	q.setRate(now, s.DeliveryRate)
+	q.reviewFairness()
 	q.reviewExcess(fx)
 	if !before.dropsHead() || before.limits() != q.rules.limits() {
 		q.beginTrim()
@@ -211,6 +216,9 @@ func (q *Queue) Configure(now int64, s policy.Settings, fx *Effects) {
 	q.expireHeads(now, fx)
 	if q.dropOverflow(fx) {
 		q.expireHeads(now, fx)
+	}
+	if heldBack {
+		q.dispatch(now, fx)
 	}
 }
 
@@ -233,7 +241,7 @@ type Message struct {
 	// Restored without a Pos stands for a remembered key. Role is then its outcome, and Due its expiry.
 	Role  Role      // anything but Plain needs a Key
 	Due   int64     // Unix ms before which it is not delivered; 0 means none
-	Group uint64    // hash of its group; 0 means none
+	Group uint64    // hash of its group, or of its key in a fair queue; 0 means none
 	Key   store.Key // hash of its key or ID; the zero value means none
 }
 
@@ -373,10 +381,11 @@ func (q *Queue) log(e *entry, seq uint64, flags uint8, fx *Effects) {
 // level returns the level for a message's priority (amqp-behaviour §5.9).
 func (q *Queue) level(m *Message) uint8 {
 	priority := m.Priority
-	if q.strict && m.HasPriority && !q.rules.grouped {
+	ignored := q.rules.grouped || q.rules.fair
+	if q.strict && m.HasPriority && !ignored {
 		return strictLevel(priority)
 	}
-	if q.twoPriorities && priority > normalPriority && !q.rules.grouped {
+	if q.twoPriorities && priority > normalPriority && !ignored {
 		return highLevel
 	}
 	if !q.kind.priorities || q.ring.levels == nil {

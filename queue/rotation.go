@@ -13,10 +13,29 @@ import "slices"
 // unblocked consumer rejoins at the end.
 type rotation struct {
 	groups []*group     // non-empty groups, highest priority first
-	paused bool         // nobody's turn comes
+	stops  stops        // unless this is 0, nobody's turn comes
 	top    int32        // no group before this index has a waiting consumer
 	gated  consumerList // consumers blocked by their gate, in the order they blocked
 }
+
+// stops is a set of reasons why a queue delivers to nobody.
+type stops uint8
+
+const (
+	byOperator stops = 1 << iota // see SetPaused
+	byRate                       // see rate.go
+)
+
+// stop adds or removes a reason to stop.
+func (r *rotation) stop(reason stops, on bool) {
+	r.stops &^= reason
+	if on {
+		r.stops |= reason
+	}
+}
+
+// stopped reports whether the queue is paused or throttled.
+func (r *rotation) stopped() bool { return r.stops != 0 }
 
 // group holds the consumers of one priority.
 type group struct {
@@ -27,7 +46,7 @@ type group struct {
 
 // front returns the next consumer in turn, or nil if none is waiting.
 func (r *rotation) front() *Consumer {
-	for ; !r.paused && int(r.top) < len(r.groups); r.top++ {
+	for ; !r.stopped() && int(r.top) < len(r.groups); r.top++ {
 		if c := r.groups[r.top].line.first; c != nil {
 			return c
 		}
@@ -56,10 +75,7 @@ func (r *rotation) jumpLine(c *Consumer) bool {
 		r.leave(c, gated)
 		return false
 	}
-	line := &c.group.line
-	line.remove(c)
-	line.push(c)
-	line.first = c
+	c.group.line.moveToFront(c)
 	return true
 }
 
@@ -189,6 +205,13 @@ func (l *consumerList) remove(c *Consumer) {
 		}
 	}
 	c.prev, c.next = nil, nil
+}
+
+// moveToFront makes c, which is in the list, the first.
+func (l *consumerList) moveToFront(c *Consumer) {
+	l.remove(c)
+	l.push(c)
+	l.first = c
 }
 
 // rotate moves the first consumer to the end.

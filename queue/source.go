@@ -20,7 +20,6 @@ type Source interface {
 type stall struct {
 	cause   stallCause
 	reading bool   // the broker has begun to read it
-	tickDue bool   // for Verify: the stall is over, and Loaded has left the deliveries to a Tick
 	since   uint16 // the low bits of the time
 }
 
@@ -41,7 +40,7 @@ func (q *Queue) Stalled() bool { return q.stall.cause != running }
 
 // AwaitsHead reports whether the queue is stalled, and the next message to deliver is not readable.
 func (q *Queue) AwaitsHead() bool {
-	if !q.Stalled() || q.ring.ready == 0 || q.Paused() || q.stopped(q.headLevel()) {
+	if !q.Stalled() || q.ring.ready == 0 || q.rotation.stopped() || q.stopped(q.headLevel()) {
 		return false
 	}
 	c, slot := q.ring.head(q.headLevel())
@@ -68,7 +67,7 @@ func (q *Queue) readsForConsumer() bool {
 // Loaded ends a stall, and resumes delivering. Expiry is left to the next Tick.
 func (q *Queue) Loaded(now int64, fx *Effects) {
 	was := q.stall
-	q.stall = stall{}
+	q.stall, q.tickDue = stall{}, false
 	if was.cause == running || q.deleted {
 		return
 	}
@@ -81,7 +80,7 @@ func (q *Queue) Loaded(now int64, fx *Effects) {
 	} else if due := q.Deadline(); due == 0 || due > now {
 		q.dispatch(now, fx)
 	} else {
-		q.stall.tickDue = true
+		q.tickDue = true
 	}
 }
 
@@ -107,6 +106,10 @@ func (q *Queue) Upcoming(now int64, most int) store.Upcoming {
 			return
 		}
 		if q.ring.ready == 0 {
+			return
+		}
+		if q.isFair() && q.Head() == q.tables.fair.turn {
+			q.upcomingTurns(most, yield)
 			return
 		}
 		each := func(e *numbered) bool { return yield(e.pos, e.size) }

@@ -41,6 +41,7 @@ type Stats struct {
 	OldestUndecided int64 // when the oldest prepared message arrived, in Unix ms; 0 if there is none
 	Keys            int   // known keys, of messages and remembered
 	Groups          int   // groups that have messages
+	FairKeys        int   // keys of a fair queue that have messages, or wait for their rate
 }
 
 // Stats returns the current counters and gauges.
@@ -57,6 +58,9 @@ func (q *Queue) Stats() Stats {
 		s.Prepared, s.OldestUndecided = q.ring.count(markUndecided), q.oldestUndecided()
 		s.Delayed, s.WaitingBytes = q.Waiting()-s.Prepared, t.waitingBytes
 		s.Keys, s.Groups = t.keys.n, len(t.groups.of)
+	}
+	if q.isFair() {
+		s.FairKeys = len(q.tables.fair.keys)
 	}
 	return s
 }
@@ -78,7 +82,10 @@ func (q *Queue) Footprint() int {
 	}
 	if t := q.tables; t != nil {
 		n += q.ring.details.bytes() + t.times.Octets() + t.suspect.Octets()
-		n += t.keys.bytes() + t.groups.bytes(q.ring.count(markBlocked))
+		n += t.keys.bytes() + t.groups.bytes(q.ring.count(markBlocked)-q.ring.count(markLined))
+	}
+	if q.isFair() {
+		n += q.tables.fair.bytes(q.ring.count(markLined))
 	}
 	return n
 }

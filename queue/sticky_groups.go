@@ -103,7 +103,7 @@ func (q *Queue) feedStarved() {
 
 // serveHolder gives the deliverable message seq to the holder of its group, or parks it. It returns false, without doing
 // anything, if any consumer may have it.
-func (q *Queue) serveHolder(seq uint64, fx *Effects) bool {
+func (q *Queue) serveHolder(now int64, seq uint64, fx *Effects) bool {
 	t := &q.tables.sticky
 	g := t.of[q.ring.detailsOf(seq).group.get(seq)]
 	if g == nil {
@@ -119,7 +119,7 @@ func (q *Queue) serveHolder(seq uint64, fx *Effects) bool {
 		d := grow(&fx.Deliver)
 		d.Consumer = c
 		q.takeHead(d, int(level), q.ring.chunkOf(seq), seq&slotMask, false, fx)
-		q.delivered(c)
+		q.delivered(now, c)
 		return true
 	case !g.starved:
 		g.starved, t.starved = true, append(t.starved, g)

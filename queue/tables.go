@@ -30,6 +30,7 @@ type tables struct {
 	letters      map[store.Key]int // see addLetter
 	groups       groupTable
 	sticky       stickyTable
+	fair         *fairTable // nil unless the keys take turns
 	safety       safety
 	excess       excess
 	disconnected *disconnected // the first of a list, or nil
@@ -42,6 +43,8 @@ type tables struct {
 type detailRules struct {
 	grouped        bool // messages may belong to groups
 	sticky         bool // messages may belong to sticky groups instead
+	fair           bool // messages may have the keys of a fair queue instead
+	keyLimits      keyLimits
 	asks           bool // undecided messages are asked about
 	retry          policy.Retry
 	cacheTTL       int64 // in ms; -1 means none
@@ -56,6 +59,7 @@ var plainRules = detailRules{cacheTTL: -1, cacheSize: -1, prepareTimeout: Defaul
 func newDetailRules(s *policy.Settings) *detailRules {
 	r := detailRules{
 		grouped: s.GroupBy != "", sticky: s.JMSGroups && s.GroupBy == "", asks: s.HasCheckExchange, retry: s.Retry,
+		fair: s.Fair.By != "", keyLimits: keyLimits{int(s.Fair.MaxUnacked), s.Fair.MaxRate.Interval()},
 		cacheTTL: s.CacheTTL, cacheSize: s.CacheSize, prepareTimeout: s.PrepareTimeout,
 	}
 	if r.prepareTimeout <= 0 {
@@ -74,6 +78,7 @@ func newDetailRules(s *policy.Settings) *detailRules {
 func (q *Queue) useTables(now int64) {
 	if q.tables == nil {
 		q.tables, q.ring.details = &tables{built: true, now: now}, new(detailTable)
+		q.reviewFairness()
 	}
 }
 
@@ -123,7 +128,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 	if d.Key != noKey && q.mayFollowLetter(d.Key) {
 		flags |= flagAfterLetter
 	}
-	first := q.joinGroup(d.Group, d.Seq)
+	first := q.joinGroup(d.Group, d.Seq) && !q.takesTurns(d.Group)
 	e := q.appendEntry(max(now, d.Due), m, first && !waits)
 	e.flags |= flags
 	q.ring.setDetails(&d)
@@ -141,7 +146,7 @@ func (q *Queue) offerDetailed(now int64, m *Message, fx *Effects) Outcome {
 		q.wait(d.Seq, e)
 		q.proceed(d.Seq, fx)
 	} else if q.readyBytes += int64(m.Size); !first {
-		q.ring.mark(d.Seq, markBlocked)
+		q.block(d.Group, d.Seq)
 	}
 	if q.overdue(now, m) {
 		q.expireHeads(now, fx)
@@ -204,6 +209,9 @@ func (q *Queue) depart(c *chunk, set uint64, why Reason, stay bool) {
 			left.outcome = flagCommitted
 		}
 		t.left = append(t.left, left)
+		if q.takesTurns(left.group) {
+			q.leaveKey(left.group, seq)
+		}
 	}
 }
 
@@ -226,6 +234,7 @@ func (q *Queue) followDepartures(fx *Effects) {
 		}
 	}
 	t.left = emptied(t.left)
+	q.chooseTurn()
 }
 
 // deliverable reports whether dispatch would deliver. Operations that only remove messages leave that to Tick.

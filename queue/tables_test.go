@@ -310,7 +310,8 @@ func TestSnapshot_RestoresWaitingMessages(t *testing.T) {
 }
 
 func TestGroups_LateClaimIsRefused(t *testing.T) {
-	r := newRig(t, nil, store.Entry{Seq: 1, Pos: 1, Group: 7}, store.Entry{Seq: 2, Pos: 2, Group: 7})
+	grouped := func(s *policy.Settings) { s.GroupBy = "group" }
+	r := newRig(t, grouped, store.Entry{Seq: 1, Pos: 1, Group: 7}, store.Entry{Seq: 2, Pos: 2, Group: 7})
 	r.Get(r.now, false, &r.fx)
 	if taken := r.Claim(nil, []uint64{2}); len(taken) > 0 {
 		t.Error("two messages of a group are held")

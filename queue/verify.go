@@ -1,6 +1,7 @@
 package queue
 
 import (
+	"errors"
 	"fmt"
 	"math/bits"
 	"slices"
@@ -11,7 +12,7 @@ import (
 func (q *Queue) Verify() error {
 	for _, check := range []func() error{
 		q.ring.verifyDirectory, q.verifyOrder, q.verifyAccounts, q.verifyConsumers, q.rotation.verify, q.verifyRest,
-		q.verifyTables, q.verifyArrears, q.verifyLetters,
+		q.verifyTables, q.verifyArrears, q.verifyLetters, q.verifyTurns,
 	} {
 		if err := check(); err != nil {
 			return fmt.Errorf("queue %d: %w", q.id, err)
@@ -339,7 +340,7 @@ func (l *consumerList) count(ok func(*Consumer) bool) int {
 
 // verifyRest checks the conditions that hold after every operation.
 func (q *Queue) verifyRest() error {
-	tickDue := q.stall.tickDue || q.ring.views != nil && q.ring.views.dispatchDue
+	tickDue := q.tickDue || q.ring.views != nil && q.ring.views.dispatchDue
 	resumes := q.unfinished || q.Stalled() || tickDue && q.Deadline() != 0
 	switch {
 	case q.ring.ready > 0 && !resumes && q.rotation.front() != nil && q.ceiling == NoCeiling && q.tables == nil:
@@ -385,6 +386,7 @@ func (q *Queue) verifyTables() (err error) {
 func (q *Queue) verifyEntry(seq uint64, d *details) error {
 	about, key := d.about.get(seq), d.key.get(seq)
 	switch blocked := q.ring.marked(seq, markBlocked); {
+	case blocked && q.ring.marked(seq, markLined):
 	case blocked && q.tables.sticky.of[d.group.get(seq)] != nil:
 	case blocked && !q.behindHead(seq), q.ring.isReady(seq) && q.behindHead(seq):
 		return fmt.Errorf("seq %d: blocked is %t", seq, blocked)
@@ -404,4 +406,50 @@ func (q *Queue) verifyEntry(seq uint64, d *details) error {
 		return fmt.Errorf("the key in note %d is not known", seq)
 	}
 	return nil
+}
+
+// verifyTurns checks the keys of a fair queue against its messages, and that the right message is next.
+func (q *Queue) verifyTurns() (err error) {
+	if !q.isFair() {
+		if q.ring.count(markLined)+q.ring.count(markHeld) > 0 {
+			return errors.New("messages take turns in a queue that is not fair")
+		}
+		return nil
+	}
+	f := q.tables.fair
+	lines, held := map[uint64][]uint64{}, map[uint64]int{}
+	q.eachDetailed(func(c *chunk, d *details) {
+		keyed := d.group.has & q.ring.messages(c) &^ d.marks[markLeft]
+		if d.marks[markLined] != keyed&(c.ready|d.marks[markBlocked]) || d.marks[markHeld] != keyed&c.unacked()&^d.inactive() {
+			err = fmt.Errorf("chunk %d: %x are lined and %x are held, of %x with a key", c.num, d.marks[markLined], d.marks[markHeld], keyed)
+		}
+		for set := d.marks[markLined] | d.marks[markHeld]; set != 0; set &= set - 1 {
+			seq := c.seq(lowest(set))
+			if q.ring.marked(seq, markHeld) {
+				held[d.group.get(seq)]++
+				continue
+			}
+			lines[d.group.get(seq)] = append(lines[d.group.get(seq)], seq)
+			if q.ring.isReady(seq) != (seq == f.turn) {
+				err = fmt.Errorf("seq %d: ready is %t, and the turn is that of %d", seq, q.ring.isReady(seq), f.turn)
+			}
+		}
+	})
+	lined, unacked := 0, 0
+	for hash, k := range f.keys {
+		line := lines[hash]
+		lined += k.line.length
+		unacked += k.unacked
+		mayDeliver := len(line) > 0 && (f.limits.maxUnacked == 0 || k.unacked < f.limits.maxUnacked)
+		switch {
+		case k.line.length != len(line) || k.unacked != held[hash] || (len(line) > 0 && k.line.oldest() != line[0]):
+			return fmt.Errorf("key %d: counted the line %v and %d held, kept %+v", hash, line, held[hash], k)
+		case k.heap != &f.resting && (mayDeliver != (k.heap == &f.ranking) || len(line)+k.unacked == 0):
+			return fmt.Errorf("key %d is in the wrong place: %+v", hash, k)
+		}
+	}
+	if err == nil && (f.turn != f.next() || lined != q.ring.count(markLined) || unacked != q.ring.count(markHeld)) {
+		return fmt.Errorf("the turn is that of %d instead of %d, or the keys lack messages", f.turn, f.next())
+	}
+	return err
 }

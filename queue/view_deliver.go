@@ -21,7 +21,10 @@ func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 	for q.wakeViews(); left > 0 && !q.suspended; q.wakeViews() {
 		c := q.rotation.front()
 		if c == nil {
-			vs.inLine = q.Paused()
+			c = q.nextBrowser()
+		}
+		if c == nil {
+			vs.inLine = q.rotation.stopped()
 			break
 		}
 		seq := q.nextFor(c)
@@ -38,11 +41,11 @@ func (q *Queue) dispatchViews(now, asOf int64, fx *Effects) {
 		} else if seq != 0 && q.mayDeliver(now, c, seq, fx) {
 			if c.Browses {
 				left -= min(int(q.ring.at(seq).size)/(browseStep/stepEntries), left)
-			} else if q.hasStickyGroups() && q.serveHolder(seq, fx) {
+			} else if q.hasStickyGroups() && q.serveHolder(now, seq, fx) {
 				left--
 				continue
 			}
-			q.deliverEntry(c, seq, fx)
+			q.deliverEntry(now, c, seq, fx)
 			continue
 		}
 		if !vs.inLine { // all others wait for the same head
@@ -193,7 +196,7 @@ func (q *Queue) pass(v *view, seq uint64) {
 }
 
 // deliverEntry delivers message seq to c, the front consumer, if its gate is open.
-func (q *Queue) deliverEntry(c *Consumer, seq uint64, fx *Effects) {
+func (q *Queue) deliverEntry(now int64, c *Consumer, seq uint64, fx *Effects) {
 	if !q.takeTurn(c) {
 		return
 	}
@@ -208,7 +211,7 @@ func (q *Queue) deliverEntry(c *Consumer, seq uint64, fx *Effects) {
 	}
 	d.Consumer = c
 	q.takeHead(d, int(e.level), q.ring.chunkOf(seq), seq&slotMask, c.NoAck, fx)
-	q.delivered(c)
+	q.delivered(now, c)
 }
 
 // takeTurn reserves a delivery for the waiting consumer c, or makes it gated.
@@ -224,7 +227,7 @@ func (q *Queue) takeTurn(c *Consumer) bool {
 
 // offerToViews ends Offer in a queue with views. direct says whether m may be handed over at once.
 func (q *Queue) offerToViews(now int64, m *Message, direct bool, fx *Effects) {
-	for direct && !q.Paused() {
+	for direct && !q.rotation.stopped() {
 		c := q.firstTaker()
 		if c == nil {
 			break

@@ -33,6 +33,7 @@ func (q *Queue) wait(seq uint64, e *entry) {
 		t.times.Add(schedule.Entry{Due: arrived + q.rules.prepareTimeout, Seq: seq, Pos: timerCheck})
 	}
 	q.dropStaleTimers()
+	q.unhold(seq)
 }
 
 // staleStep is the number of timers that dropStaleTimers examines in one call. There may be millions.

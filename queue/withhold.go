@@ -51,6 +51,12 @@ func (q *Queue) withhold(now int64, seqs []uint64) (taken []uint64) {
 		}
 	}
 	q.ring.reorder(emptied)
+	if q.isFair() {
+		for _, seq := range taken {
+			q.takeFromLine(seq, false)
+		}
+		q.chooseTurn()
+	}
 	return taken
 }
 

@@ -48,6 +48,8 @@ var sinceRelease = map[string]decision{
 	"FeatureClassicReplicas": {heldBy: "FeatureClassicReplicas"},
 	"MirrorQueues":           {heldBy: "FeatureClassicReplicas"},
 
+	"FeatureTurns": {heldBy: "FeatureTurns"},
+
 	"FeatureBin":    {heldBy: "FeatureBin"},
 	"bin-list":      {harmless: "the service stores nothing"},
 	"bin-give-back": {heldBy: "FeatureBin"},

@@ -175,7 +175,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.node = peer.New(peer.Options{
 		Name: o.NodeName, Log: o.Log, State: b.state, Witness: o.Witness, PauseMinority: o.PauseMinority, NetTickTime: o.NetTickTime,
-		Finalize: upgradeStart{b}.finalize,
+		Finalize: upgradeStart{b}.finalize, Final: upgradeStart{b}.final,
 	})
 	b.life.asking, b.life.endAsking = context.WithCancel(b.node.Context())
 	b.options.Store(&o)

@@ -193,6 +193,10 @@ func (ch *channel) subscribe(q *localQueue, m *amqp.BasicConsume, prefetch uint1
 		return nil
 	}
 	ch.unlist(k)
+	if errors.Is(err, queue.ErrFairFilter) {
+		return amqp.PreconditionFailed(amqp.MethodBasicConsume,
+			"%s has fair-by, so it takes no consumer with a selector: one message that the consumer does not want would stop all keys", q.resource())
+	}
 	if errors.Is(err, queue.ErrTooManyViews) {
 		return amqp.PreconditionFailed(amqp.MethodBasicConsume, "%s has %d selectors and browsers already", q.resource(), queue.MaxViews).
 			Because(amqp.CauseLimit)

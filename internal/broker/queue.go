@@ -463,7 +463,7 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 		if !ok && q.awaitSafe(t) && !q.gone {
 			d, ok = q.getHead(t, noAck)
 		}
-		if !ok && !q.gone && !q.core.Paused() {
+		if !ok && !q.gone && !q.core.Paused() && !q.core.Throttled() {
 			d, ok = q.getHeld(t, noAck)
 		}
 		if q.gone { // the lock was released, and core may now belong to a replica

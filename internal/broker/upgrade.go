@@ -110,6 +110,14 @@ func (s upgradeStart) finalize() error {
 	return err
 }
 
+// final implements peer.Options.Final. The running queues now get the settings that the upgrade has kept off.
+func (s upgradeStart) final() {
+	for _, v := range s.b.allVhosts() {
+		v.policiesChanged.Store(true)
+		s.b.workers.policies.Add(func(t *batch) { v.applyPolicies(t) })
+	}
+}
+
 // features implements cluster.Config.MoreFeatures.
 func (s upgradeStart) features(members []cluster.Member) []string {
 	if !s.b.initial.HoldUpgrade {

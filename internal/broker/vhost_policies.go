@@ -33,6 +33,9 @@ func (b *Broker) settingsOf(d *meta.Queue, f *match.Result) (policy.Settings, ap
 	if s.DisconnectedTimeout < 0 {
 		s.DisconnectedTimeout = b.initial.DisconnectedTimeout.Milliseconds()
 	}
+	if !b.node.UpgradeIsFinal() || d.DelaysFor != "" {
+		s.DeliveryRate, s.Fair = policy.Rate{}, policy.Fair{}
+	}
 	if d.Retired() {
 		s.Expires = -1
 	}

@@ -18,6 +18,7 @@ const (
 	FeatureAfter090        Feature = iota // the node is newer than 0.9.0, and understands what that release does not between nodes
 	FeatureClassicReplicas                // meta.MirrorQueues, and a default number of replicas in the declare of a classic queue
 	FeatureBin                            // removed messages stay in the store, under a number that 0.9.0 would drop
+	FeatureTurns                          // delivery rates and fair queues, whose keys 0.9.0 would take for ordered groups
 )
 
 // LastRelease is the feature that rollback.Release has, and that all releases before it lack.
@@ -39,6 +40,7 @@ var featureNames = [...]string{
 	FeatureAfter090:        "after-0.9.0",
 	FeatureClassicReplicas: "classic-replicas",
 	FeatureBin:             "bin",
+	FeatureTurns:           "turns",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

@@ -28,6 +28,7 @@ const (
 	byMessageID     = "message_id"
 	byRoutingKey    = "routing_key"
 	byCorrelationID = "correlation_id"
+	byUserID        = "user_id"
 )
 
 // Message is what a queue is told about a message; see queue.Message.
@@ -48,15 +49,16 @@ type Rules struct {
 	jmsGroups bool
 	keyBy     string // "" without deduplication
 	GroupBy   string // "" without groups
+	FairBy    string // "" unless the queue is fair
 	Check     CheckTarget
 }
 
 // NewRules returns nil for a queue that reads no header.
 func NewRules(s *policy.Settings) *Rules {
-	if !s.DelayedDelivery && !s.Prepared && !s.Deduplicate && !s.JMSGroups && s.GroupBy == "" {
+	if !s.DelayedDelivery && !s.Prepared && !s.Deduplicate && !s.JMSGroups && s.GroupBy == "" && s.Fair.By == "" {
 		return nil
 	}
-	r := &Rules{delays: s.DelayedDelivery, prepared: s.Prepared, jmsGroups: s.JMSGroups, GroupBy: s.GroupBy, Check: newCheckTarget(s)}
+	r := &Rules{delays: s.DelayedDelivery, prepared: s.Prepared, jmsGroups: s.JMSGroups, GroupBy: s.GroupBy, FairBy: s.Fair.By, Check: newCheckTarget(s)}
 	if s.Deduplicate {
 		r.keyBy = cmp.Or(s.DeduplicateBy, DefaultKeyHeader)
 	}
@@ -73,6 +75,9 @@ func (r *Rules) Read(h *Message, env, header []byte, verbatim bool, now int64) (
 	h.Group = 0
 	if r.GroupBy != "" || r.jmsGroups && len(p.AppID) > 0 && amqp.HasTrailer(header) {
 		h.Group = r.groupOf(env, &p)
+	} else if r.FairBy != "" {
+		var digits [20]byte
+		h.Group = hashOf(r.fairKey(env, &p, digits[:0]))
 	}
 	if verbatim {
 		return ""
@@ -145,24 +150,52 @@ func IsRolledBack(header []byte) bool {
 
 // groupOf returns the hash of a message's group, or 0 if it is in none.
 func (r *Rules) groupOf(env []byte, p *amqp.Properties) uint64 {
-	var name []byte
+	name := p.AppID // the group-id of AMQP 1.0
 	var digits [20]byte
-	switch r.GroupBy {
-	case "":
-		name = p.AppID // the group-id of AMQP 1.0
-	case byRoutingKey:
-		_, name, _ = amqp.SplitEnvelope(env)
-	case byCorrelationID:
-		name = p.CorrelationID
-	default:
-		v, _ := amqp.Lookup(p.Headers, r.GroupBy)
-		if name = textOf(v, digits[:0]); name == nil {
-			name = v.Data
-		}
+	if r.GroupBy != "" {
+		name = valueOf(r.GroupBy, env, p, digits[:0])
 	}
 	if len(name) == 0 {
 		return 0
 	}
+	return hashOf(name)
+}
+
+// fairKey returns the key of a message in a fair queue. All messages without a key share the empty one.
+func (r *Rules) fairKey(env []byte, p *amqp.Properties, buf []byte) []byte {
+	if r.FairBy == byUserID {
+		return p.UserID
+	}
+	return valueOf(r.FairBy, env, p, buf)
+}
+
+// FairKeyOf returns the key that a message of a fair queue has under these rules. ok is false if that is not the key with the
+// given hash, because the message has arrived under another value of fair-by.
+func (r *Rules) FairKeyOf(env, header []byte, hash uint64) (key string, ok bool) {
+	p := message.Properties(header)
+	name := r.fairKey(env, &p, nil)
+	return string(name), hashOf(name) == hash
+}
+
+// valueOf returns a message's routing key, correlation ID or header, as by says. The digits of a number are appended to buf.
+func valueOf(by string, env []byte, p *amqp.Properties, buf []byte) []byte {
+	switch by {
+	case byRoutingKey:
+		_, key, _ := amqp.SplitEnvelope(env)
+		return key
+	case byCorrelationID:
+		return p.CorrelationID
+	}
+	v, _ := amqp.Lookup(p.Headers, by)
+	text := textOf(v, buf)
+	if text == nil {
+		return v.Data
+	}
+	return text
+}
+
+// hashOf returns the hash of the name of a group or of a fair queue's key. It is never 0.
+func hashOf(name []byte) uint64 {
 	h := fnv.New64a()
 	_, _ = h.Write(name)
 	return max(h.Sum64(), 1)

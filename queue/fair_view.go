@@ -1,0 +1,78 @@
+package queue
+
+import (
+	"slices"
+
+	"amqpd/store"
+)
+
+// KeyStats describes one key of a fair queue.
+type KeyStats struct {
+	Hash           uint64
+	Ready, Unacked int
+	// Oldest is the key's oldest ready message or, if none is ready, its oldest unacknowledged one. The queue knows only the hash of a
+	// key, so whoever wants the key itself reads that message. The entry owns no reference.
+	Oldest store.Entry
+}
+
+// LargestKeys returns up to n keys of a fair queue, those with the most ready and unacknowledged messages first. It visits all keys.
+func (q *Queue) LargestKeys(n int) []KeyStats {
+	if !q.isFair() {
+		return nil
+	}
+	var largest []*fairKey
+	for _, k := range q.tables.fair.keys {
+		if k.line.length+k.unacked == 0 || (len(largest) == n && byLength(k, largest[n-1]) > 0) {
+			continue
+		}
+		at, _ := slices.BinarySearchFunc(largest, k, byLength)
+		largest = slices.Insert(largest, at, k)
+		largest = largest[:min(len(largest), n)]
+	}
+	stats := make([]KeyStats, len(largest))
+	for i, k := range largest {
+		stats[i] = KeyStats{Hash: k.hash, Ready: k.line.length, Unacked: k.unacked}
+		seq := q.oldestOfKey(k)
+		q.ring.record(q.ring.at(seq), &stats[i].Oldest, seq)
+	}
+	return stats
+}
+
+// oldestOfKey returns the message for KeyStats.Oldest. REQUIRES: k has a lined or a held message.
+func (q *Queue) oldestOfKey(k *fairKey) uint64 {
+	if k.line.length > 0 {
+		return k.line.oldest()
+	}
+	for i := q.ring.seek(q.ring.oldest(markHeld) >> slotBits); ; i++ {
+		c := &q.ring.dir[i]
+		d := q.ring.detailsAt(c.num)
+		for set := d.marks[markHeld]; set != 0; set &= set - 1 {
+			if d.group.get(c.seq(lowest(set))) == k.hash {
+				return c.seq(lowest(set))
+			}
+		}
+	}
+}
+
+// KeysHeldBack reports whether a fair queue has messages, of which the limits for each key allow none to be delivered now.
+func (q *Queue) KeysHeldBack() bool { return q.isFair() && q.ring.ready == 0 && q.Ready() > 0 }
+
+// upcomingTurns is Upcoming for the lined messages. It assumes that the keys will go on taking turns in their present order.
+func (q *Queue) upcomingTurns(most int, yield func(store.Pos, uint32) bool) {
+	keys := q.tables.fair.first(most)
+	lines := make([][]uint64, len(keys))
+	for i, k := range keys {
+		lines[i] = k.line.first(most)
+	}
+	for len(lines) > 0 {
+		for i, line := range lines {
+			lines[i] = line[1:]
+			e := q.ring.at(line[0])
+			most--
+			if most < 0 || (e != nil && !yield(e.pos, e.size)) {
+				return
+			}
+		}
+		lines = slices.DeleteFunc(lines, func(line []uint64) bool { return len(line) == 0 })
+	}
+}
