@@ -64,7 +64,8 @@ func operation(r route) object {
 	for _, status := range successes[r.method] {
 		responses = append(responses, m(strconv.Itoa(status), of(obj(m("description", str(http.StatusText(status))), m("content", jsonContent(response))))))
 	}
-	return obj(m("summary", str(r.doc)), m("description", str("Needs: "+accessTable[r.access].who+".")), m("security", security),
+	description := "Needs: " + accessTable[r.access].who + "." + routeDetails()[r.method+" "+r.path]
+	return obj(m("summary", str(r.doc)), m("description", str(description)), m("security", security),
 		m("parameters", parameters), m("requestBody", body), m("responses", of(responses)))
 }
 

@@ -14,6 +14,17 @@ func TestOpenAPI_NamesEveryStateOfAQueue(t *testing.T) {
 	newNode(t).wantPart(200, "running, down, leaderless, minority, paused or syncing", "GET", "/api/openapi.json", "")
 }
 
+// Each section of openapi_details.md is about routes that exist, and reaches the document.
+func TestOpenAPI_HasTheDetailsOfRoutes(t *testing.T) {
+	n := newNode(t)
+	for name := range routeDetails() {
+		if !slices.ContainsFunc(n.routes, func(r route) bool { return r.method+" "+r.path == name }) {
+			t.Errorf("no route %s", name)
+		}
+	}
+	n.wantPart(200, "the nodes that hold the upgrade", "GET", "/api/openapi.json", "")
+}
+
 // Lists accept the query parameters that the OpenAPI document declares.
 func TestOpenAPI_QueriesAreTrue(t *testing.T) {
 	n := newNode(t)
