@@ -232,14 +232,18 @@ func (f *fetch) readFile(r *fetchRange, wait bool) bool {
 	} else if !r.file.cached(c.mem.b[:n], r.from) {
 		return false
 	}
-	bytes := 0
+	bytes, messages := 0, uint64(0)
 	for i := range r.records {
 		if at := &r.records[i]; !f.skips(at.item) {
 			at.item.payload = at.parse(c.mem.b[min(int(at.from-r.from), n):n])
 			bytes += len(at.item.payload)
+			if at.item.payload != nil {
+				messages++
+			}
 		}
 	}
 	f.loaded.Add(int64(bytes))
+	f.s.stats.diskMessages.Add(messages)
 	var own []byte
 	if bytes < len(c.mem.b)/2 {
 		own = make([]byte, 0, bytes)

@@ -129,6 +129,15 @@ func (r *Reader) readSlow(p Pos) ([]byte, error) {
 	if r.expected != nil && r.expected.load(p) {
 		return r.expected.window.Read(r, p)
 	}
+	payload, err := r.readStored(p)
+	if err == nil && r.c.disk != nil {
+		r.s.stats.diskMessages.Add(1)
+	}
+	return payload, err
+}
+
+// readStored reads message p from wherever the store has it. On success, r.c is the chunk that has the payload.
+func (r *Reader) readStored(p Pos) ([]byte, error) {
 	if p.Transient() {
 		return r.readTransient(p)
 	}

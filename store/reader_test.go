@@ -151,6 +151,10 @@ func TestReadersShareNothing(t *testing.T) {
 	if n := s.Stats().DiskReads; n == 0 || n > 30 {
 		t.Errorf("%d reads of the disk for 3,000 messages in order", n)
 	}
+	// The newest chunk of the log may still be in memory.
+	if n := s.Stats().DiskMessages; n < 2500 || n > uint64(len(ps)) {
+		t.Errorf("%d of %d messages count as read from disk", n, len(ps))
+	}
 	var wg sync.WaitGroup
 	for n := range 3 {
 		wg.Go(func() {

@@ -94,6 +94,9 @@ func TestSort_OnlyScatteredBacklogs(t *testing.T) {
 			if st := s.Stats(); st.DiskRead > uint64(3*len(b[0])*row.size) || st.DiskReads > 20 {
 				t.Errorf("%d messages took %d reads of %d bytes", len(b[0]), st.DiskReads, st.DiskRead)
 			}
+			if n := s.Stats().DiskMessages; n != uint64(len(b[0])) {
+				t.Errorf("%d of %d messages count as read from disk", n, len(b[0]))
+			}
 			if n := b.lost(t, s); n > 0 {
 				t.Errorf("%d messages are lost", n)
 			}

@@ -35,17 +35,18 @@ type Stats struct {
 	DiskFull       bool          // the log is waiting for disk space or file descriptors
 
 	// I/O, in bytes unless noted.
-	Appended    uint64 // LSN of the end of the log; Durable is the durable LSN
-	Durable     uint64
-	Written     uint64 // written to the log since Open
-	DiskRead    uint64 // read from disk for messages since Open
-	DiskReads   uint64 // number of reads behind DiskRead
-	Reclaimed   uint64 // log space reclaimed since Open
-	Carried     uint64 // copied out of sparse segments since Open
-	Sorted      uint64 // written again in order of queue since Open
-	Indexed     uint64 // written to index runs and checkpoints since Open
-	CacheHits   uint64 // number of read cache hits
-	CacheMisses uint64 // number of read cache misses
+	Appended     uint64 // LSN of the end of the log; Durable is the durable LSN
+	Durable      uint64
+	Written      uint64 // written to the log since Open
+	DiskRead     uint64 // read from disk for messages since Open
+	DiskReads    uint64 // number of reads behind DiskRead
+	DiskMessages uint64 // number of messages that those reads have supplied
+	Reclaimed    uint64 // log space reclaimed since Open
+	Carried      uint64 // copied out of sparse segments since Open
+	Sorted       uint64 // written again in order of queue since Open
+	Indexed      uint64 // written to index runs and checkpoints since Open
+	CacheHits    uint64 // number of read cache hits
+	CacheMisses  uint64 // number of read cache misses
 
 	// Sizes.
 	Segments    int             // log segments with a file
@@ -71,6 +72,7 @@ type Stats struct {
 type counters struct {
 	commit            commitStats
 	diskReads         atomic.Uint64
+	diskMessages      atomic.Uint64
 	diskRead          atomic.Uint64
 	reclaimed         atomic.Uint64
 	carried           atomic.Uint64
@@ -139,6 +141,7 @@ func (s *Store) Stats() Stats {
 		Carried:          s.stats.carried.Load(),
 		Sorted:           s.stats.sorted.Load(),
 		Indexed:          s.stats.indexed.Load(),
+		DiskMessages:     s.stats.diskMessages.Load(),
 		CacheHits:        s.cache.hits.Load(),
 		CacheMisses:      s.cache.misses.Load(),
 		Throttling:       int(s.stats.throttling.Load()),

@@ -165,7 +165,7 @@ func (b *Broker) Totals() Totals {
 	b.updateTotals()
 	t := b.stats.ledger.read()
 	s := b.store.Stats()
-	t.Stats[DiskReads] = s.DiskReads
+	t.Stats[DiskReads] = s.DiskMessages
 	t.Queues = b.state.View().LedBy(b.node.ID())
 	return t
 }

@@ -105,7 +105,7 @@ var nodeMetrics = []metric{
 	{rabbit, "io_write_bytes_total", counter, "bytes", persister, "Bytes written to the message store", scalar(func(s *scrape) float64 { return float64(s.store.Written) })},
 	{rabbit, "io_sync_ops_total", counter, "syncs", persister, "Fsyncs of the message store", scalar(func(s *scrape) float64 { return float64(s.store.Syncs) })},
 	{rabbit, "io_sync_time_seconds_total", counter, "seconds", persister, "Total time spent in fsyncs of the message store", scalar(func(s *scrape) float64 { return s.store.SyncTime.Seconds() })},
-	{rabbit, "msg_store_read_total", counter, "messages", persister, "Messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
+	{rabbit, "msg_store_read_total", counter, "messages", persister, "Messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskMessages) })},
 	{rabbit, "msg_store_write_total", counter, "messages", persister, "Messages written to the message store", scalar(func(s *scrape) float64 { return float64(s.totals.Stats[broker.DiskWrites]) })},
 }
 

@@ -30,7 +30,7 @@ var queueMetrics = []metric{
 	{rabbit, "queue_messages_persistent", gauge, "messages", queueFine, "Persistent messages", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.Persistent) })},
 	{rabbit, "queue_messages_persistent_bytes", gauge, "bytes", queueFine, "Body size of persistent messages", queueGauge(func(q *broker.QueueCounts) float64 { return float64(q.PersistentBytes) })},
 	{rabbit, "queue_head_message_timestamp", gauge, "unix seconds", queueFine, "Timestamp property of the first message; omitted for queues without one", summed{nil, several(headTimestamps)}},
-	{rabbit, "queue_disk_reads_total", counter, "messages", "", "Messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskReads) })},
+	{rabbit, "queue_disk_reads_total", counter, "messages", "", "Messages read from disk", scalar(func(s *scrape) float64 { return float64(s.store.DiskMessages) })},
 	{rabbit, "queue_disk_writes_total", counter, "messages", queueFine, "Messages written to the message store", queueCount(broker.DiskWrites)},
 	{rabbit, "queue_messages_published_total", counter, "messages", "channel_queue_exchange_metrics", "Messages routed to queues", summed{
 		func(s *scrape) float64 { return float64(s.queueSum().Stats[broker.Publish]) }, several(publishedIntoQueues),
