@@ -276,7 +276,6 @@ func TestDocs_DescribeThePresent(t *testing.T) {
 	}, "|"))
 	// These passages have a version number, but state no rule of that version.
 	allowed := map[string]*regexp.Regexp{
-		"docs/reference/clients.md":     regexp.MustCompile(`\| [\d., ]+ \|`),      // the versions of clients
 		"docs/reference/performance.md": regexp.MustCompile(`amqpd \d+\.\d+\.\d+`), // the version that was measured
 	}
 	texts(t, func(path, text string) {

@@ -64,19 +64,16 @@ func settingsTable() string {
 			written[doc] = true
 			continue
 		}
-		kind, def := strings.ReplaceAll(s.kind, "|", ", "), "`"+s.def+"`"
-		if s.unit != "" {
-			kind += " (" + s.unit + ")"
-		}
-		if s.def == "" {
-			def = "empty"
+		rabbitKeys := s.rabbit.keys
+		if s.kind == "JSON" {
+			rabbitKeys = abbreviate(strings.Fields(rabbitKeys))
 		}
 		doc := strings.ReplaceAll(s.doc, "<", "\\<") + changeMark(s.changes)
-		rows[i] += fmt.Sprintf("| `%s` | %s | %s | %s | %s |\n", s.key, kind, def, doc, rabbitKeysCell(s.rabbit.keys))
+		rows[i] += fmt.Sprintf("| `%s` | %s | %s | %s |\n", s.key, defaultCell(s.def, s.kind, s.unit), doc, rabbitKeysCell(rabbitKeys))
 	}
 	var b strings.Builder
 	for i, g := range Groups {
-		fmt.Fprintf(&b, "\n## %s\n\n| key | value | default | description | RabbitMQ keys |\n| --- | --- | --- | --- | --- |\n%s", g.Title, rows[i])
+		fmt.Fprintf(&b, "\n## %s\n\n| key | default (value) | description | RabbitMQ keys |\n| --- | --- | --- | --- |\n%s", g.Title, rows[i])
 	}
 	return b.String()
 }
@@ -92,7 +89,44 @@ func sharedRow(doc string) string {
 	}
 	slices.Sort(rabbitKeys)
 	rabbitKeys = slices.Compact(rabbitKeys)
-	return fmt.Sprintf("| `%s` | | | %s | %s |\n", strings.Join(keys, "`, `"), doc, rabbitKeysCell(strings.Join(rabbitKeys, " ")))
+	return fmt.Sprintf("| `%s` | | %s | %s |\n", strings.Join(keys, "`, `"), doc, rabbitKeysCell(abbreviate(rabbitKeys)))
+}
+
+// defaultCell formats the default of a setting. It adds the kind of value, unless the default shows that.
+func defaultCell(def, kind, unit string) string {
+	evident := slices.Contains([]string{"switch", "number", "duration", "name", "text", "word", "path"}, kind)
+	kind = strings.ReplaceAll(kind, "|", ", ")
+	switch {
+	case def == "":
+		return "empty (" + kind + ")"
+	case unit == "" && evident:
+		return "`" + def + "`"
+	case unit == "":
+		return "`" + def + "` (" + kind + ")"
+	case evident:
+		return "`" + def + "` (" + unit + ")"
+	}
+	return "`" + def + "` (" + kind + ", " + unit + ")"
+}
+
+// abbreviate joins RabbitMQ keys with spaces. Where several neighbours begin with the same word, it writes
+// only their common beginning and a star.
+func abbreviate(keys []string) string {
+	var short []string
+	for len(keys) > 0 {
+		word, _, _ := strings.Cut(keys[0], ".")
+		prefix, n := keys[0], 1
+		for ; n < len(keys) && strings.HasPrefix(keys[n], word+"."); n++ {
+			for !strings.HasPrefix(keys[n], prefix) {
+				prefix = prefix[:len(prefix)-1]
+			}
+		}
+		if n > 1 {
+			prefix += "*"
+		}
+		short, keys = append(short, prefix), keys[n:]
+	}
+	return strings.Join(short, " ")
 }
 
 // changeMark says when a change of a setting applies. Most settings need a restart, and get no mark.

@@ -1,8 +1,10 @@
 package metrics
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -27,7 +29,8 @@ const docsHead = "# Metrics\n\n" +
 	"| `/metrics/detailed?family=F&vhost=V` | one per object, for the requested families, with the prefix `rabbitmq_detailed_`; `family` and `vhost` may be repeated |\n\n" +
 	"A metric without a family is served on the first two paths only. Counters on `/metrics` include objects that have since been closed or deleted. " +
 	"The metrics of Go (`go_*`) and the process (`process_*`) are on the first two paths, and the cost of scrapes (`telemetry_scrape_*`) is on all three.\n\n" +
-	"The tables give a unit after the kind, unless the metric's name has it.\n"
+	"A metric whose name ends in `_total` is a counter, and any other is a gauge, unless the tables say otherwise. " +
+	"Where a list has only names, by family, the metrics are RabbitMQ's, and their `# HELP` lines describe them.\n"
 
 // docsParts are the tables, in order.
 var docsParts = []struct {
@@ -52,6 +55,9 @@ var docsParts = []struct {
 	{"The cluster", "As this node sees it. A standalone node counts as a cluster of one, so the same alerts work for both.", clusterMetrics},
 }
 
+// namesOnly are the parts that list RabbitMQ's metrics by name, because their descriptions repeat their names.
+var namesOnly = []string{"Global counters", "Queues", "Channels", "Connections", "Exchanges and virtual hosts"}
+
 // docs renders the reference.
 func docs() string {
 	var b strings.Builder
@@ -61,7 +67,60 @@ func docs() string {
 		if part.text != "" {
 			b.WriteString(part.text + "\n\n")
 		}
-		b.WriteString(docsTable(part.rows))
+		var named, described []metric
+		for _, m := range part.rows {
+			if m.space != ours && slices.Contains(namesOnly, part.title) {
+				named = append(named, m)
+			} else {
+				described = append(described, m)
+			}
+		}
+		b.WriteString(docsNames(named))
+		if named != nil && described != nil {
+			b.WriteString("\n")
+		}
+		if described != nil {
+			b.WriteString(docsTable(described))
+		}
+	}
+	return b.String()
+}
+
+// docsName returns a metric's name, with its kind unless the name shows that.
+func docsName(m *metric) string {
+	name := m.fullName(aggregated)
+	if m.space == cluster {
+		name = m.fullName(detailed)
+	}
+	usual := dto.MetricType_GAUGE
+	if strings.HasSuffix(name, "_total") {
+		usual = dto.MetricType_COUNTER
+	}
+	if m.kind == usual {
+		return "`" + name + "`"
+	}
+	return "`" + name + "` (" + strings.ToLower(m.kind.String()) + ")"
+}
+
+// docsHelp returns a metric's description, with its unit unless the name or the description has that.
+func docsHelp(m *metric) string {
+	words := strings.Fields(strings.ToLower(m.unit))
+	said := strings.ToLower(m.name + " " + m.help)
+	if len(words) == 0 || strings.Contains(said, strings.TrimSuffix(words[len(words)-1], "s")) {
+		return m.help
+	}
+	return m.help + " (" + m.unit + ")"
+}
+
+// docsNames renders the names of metrics, with one item for each family.
+func docsNames(rows []metric) string {
+	names := map[string][]string{}
+	for i := range rows {
+		names[rows[i].family] = append(names[rows[i].family], docsName(&rows[i]))
+	}
+	var b strings.Builder
+	for _, family := range slices.Sorted(maps.Keys(names)) {
+		fmt.Fprintf(&b, "- %s: %s.\n", cmp.Or(family, "Without a family"), strings.Join(names[family], ", "))
 	}
 	return b.String()
 }
@@ -72,36 +131,29 @@ func docsTable(rows []metric) string {
 	var b strings.Builder
 	families := slices.ContainsFunc(rows, func(m metric) bool { return m.family != "" })
 	if families {
-		b.WriteString("| metric | kind | family | description |\n| --- | --- | --- | --- |\n")
+		b.WriteString("| metric | family | description |\n| --- | --- | --- |\n")
 	} else {
-		b.WriteString("| metric | kind | description |\n| --- | --- | --- |\n")
+		b.WriteString("| metric | description |\n| --- | --- |\n")
 	}
 	var streamErrors []string
 	for i := range rows {
 		m := &rows[i]
-		name, family := m.fullName(aggregated), m.family
-		if m.space == cluster {
-			name = m.fullName(detailed)
-		}
-		if strings.HasPrefix(name, "rabbitmq_global_stream_error_") {
+		name, family := docsName(m), m.family
+		if strings.HasPrefix(name, "`rabbitmq_global_stream_error_") {
 			streamErrors = append(streamErrors, name)
 			continue
 		}
 		if family == always {
 			family = "all"
 		}
-		kind := strings.ToLower(dto.MetricType_name[int32(m.kind)])
-		if !strings.Contains(name, strings.TrimSuffix(m.unit, "s")) {
-			kind += " (" + m.unit + ")"
-		}
-		cells := []string{"`" + name + "`", kind}
+		cells := []string{name}
 		if families {
 			cells = append(cells, family)
 		}
-		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(cells, " | "), m.help)
+		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(cells, " | "), docsHelp(m))
 	}
 	if len(streamErrors) > 0 {
-		fmt.Fprintf(&b, "\nEach error that is sent to clients of the stream protocol has a counter: `%s`.\n", strings.Join(streamErrors, "`, `"))
+		fmt.Fprintf(&b, "\nEach error that is sent to clients of the stream protocol has a counter: %s.\n", strings.Join(streamErrors, ", "))
 	}
 	return b.String()
 }
