@@ -19,6 +19,14 @@ import (
 // cite them as "amqp-behaviour §5.8".
 const rabbitDocs = "docs/rabbitmq"
 
+// replicationPage is the only other page whose sections are cited by number.
+const replicationPage = "docs/internals/replication.md"
+
+// hasSections reports whether the sections of a page are cited by number.
+func hasSections(path string) bool {
+	return path == replicationPage || filepath.ToSlash(filepath.Dir(path)) == rabbitDocs
+}
+
 // defaultPage is assumed when a citation names no page.
 const defaultPage = "amqp-behaviour"
 
@@ -55,12 +63,12 @@ func textsIn(t *testing.T, root string, f func(path, text string)) {
 	}
 }
 
-// Every section of RabbitMQ's pages that is cited anywhere exists.
+// Every section that is cited by number exists.
 func TestDocs_CitedSectionsExist(t *testing.T) {
 	heading := regexp.MustCompile(`(?m)^#+ ([0-9]+(?:\.[0-9]+)*)\.? `)
 	sections := map[string][]string{}
 	texts(t, func(path, text string) {
-		if filepath.ToSlash(filepath.Dir(path)) != rabbitDocs {
+		if !hasSections(path) {
 			return
 		}
 		page := strings.TrimSuffix(filepath.Base(path), ".md")
@@ -79,7 +87,7 @@ func TestDocs_CitedSectionsExist(t *testing.T) {
 	n := 0
 	texts(t, func(path, text string) {
 		page := defaultPage
-		if filepath.ToSlash(filepath.Dir(path)) == rabbitDocs {
+		if hasSections(path) {
 			page = strings.TrimSuffix(filepath.Base(path), ".md")
 		}
 		parts := strings.Split(text, "§")

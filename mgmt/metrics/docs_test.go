@@ -30,7 +30,7 @@ const docsHead = "# Metrics\n\n" +
 	"A metric without a family is served on the first two paths only. Counters on `/metrics` include objects that have since been closed or deleted. " +
 	"The metrics of Go (`go_*`) and the process (`process_*`) are on the first two paths, and the cost of scrapes (`telemetry_scrape_*`) is on all three.\n\n" +
 	"A metric whose name ends in `_total` is a counter, and any other is a gauge, unless the tables say otherwise. " +
-	"Where a list has only names, by family, the metrics are RabbitMQ's, and their `# HELP` lines describe them.\n"
+	"The metrics that RabbitMQ has too are listed by family and name. Their `# HELP` lines say what they measure in amqpd.\n"
 
 // docsParts are the tables, in order.
 var docsParts = []struct {
@@ -55,10 +55,7 @@ var docsParts = []struct {
 	{"The cluster", "As this node sees it. A standalone node counts as a cluster of one, so the same alerts work for both.", clusterMetrics},
 }
 
-// namesOnly are the parts that list RabbitMQ's metrics by name, because their descriptions repeat their names.
-var namesOnly = []string{"Global counters", "Queues", "Channels", "Connections", "Exchanges and virtual hosts"}
-
-// docs renders the reference.
+// docs renders the reference. RabbitMQ's metrics are listed by name, and amqpd's own are described.
 func docs() string {
 	var b strings.Builder
 	b.WriteString(docsHead)
@@ -69,7 +66,7 @@ func docs() string {
 		}
 		var named, described []metric
 		for _, m := range part.rows {
-			if m.space != ours && slices.Contains(namesOnly, part.title) {
+			if m.space != ours {
 				named = append(named, m)
 			} else {
 				described = append(described, m)
@@ -120,13 +117,16 @@ func docsNames(rows []metric) string {
 	}
 	var b strings.Builder
 	for _, family := range slices.Sorted(maps.Keys(names)) {
-		fmt.Fprintf(&b, "- %s: %s.\n", cmp.Or(family, "Without a family"), strings.Join(names[family], ", "))
+		label := cmp.Or(family, "Without a family")
+		if family == always {
+			label = "With every family"
+		}
+		fmt.Fprintf(&b, "- %s: %s.\n", label, strings.Join(names[family], ", "))
 	}
 	return b.String()
 }
 
 // docsTable renders one table. It has the column "family" only if one of its metrics has a family.
-// The errors of the stream protocol follow as a list, because their descriptions only repeat their names.
 func docsTable(rows []metric) string {
 	var b strings.Builder
 	families := slices.ContainsFunc(rows, func(m metric) bool { return m.family != "" })
@@ -135,25 +135,13 @@ func docsTable(rows []metric) string {
 	} else {
 		b.WriteString("| metric | description |\n| --- | --- |\n")
 	}
-	var streamErrors []string
 	for i := range rows {
 		m := &rows[i]
-		name, family := docsName(m), m.family
-		if strings.HasPrefix(name, "`rabbitmq_global_stream_error_") {
-			streamErrors = append(streamErrors, name)
-			continue
-		}
-		if family == always {
-			family = "all"
-		}
-		cells := []string{name}
+		cells := []string{docsName(m)}
 		if families {
-			cells = append(cells, family)
+			cells = append(cells, m.family)
 		}
 		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(cells, " | "), docsHelp(m))
-	}
-	if len(streamErrors) > 0 {
-		fmt.Fprintf(&b, "\nEach error that is sent to clients of the stream protocol has a counter: %s.\n", strings.Join(streamErrors, ", "))
 	}
 	return b.String()
 }
