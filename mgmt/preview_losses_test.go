@@ -180,3 +180,37 @@ func TestPreview_Transfer(t *testing.T) {
 		t.Errorf("with the same TTL: %+v", p)
 	}
 }
+
+func TestPreview_RateBesideALimit(t *testing.T) {
+	n := newNode(t)
+	n.declareAll(`"x-message-ttl":3600000`, "expiring")
+	n.declareAll(`"x-max-delivery-rate":"2/h"`, "slow")
+	n.declareAll(`"x-max-length":10`, "ring")
+	n.declareAll(`"x-max-length":10,"x-overflow":"reject-publish"`, "refusing")
+	for range 5 {
+		n.publish("expiring", "m", "true")
+		n.publish("slow", "m", "true")
+	}
+	const full = " until max-length 10 is reached. With overflow=reject-publish, it would refuse new ones instead."
+	for _, c := range []struct{ queue, definition, want string }{
+		{"expiring", `"max-delivery-rate":"2/h"`, "will drop at least 3 messages, because the max-delivery-rate of 2/h delivers only 2 messages within the message-ttl of 1h."},
+		{"expiring", `"max-delivery-rate":"1/s"`, "may drop part of a backlog, because the max-delivery-rate of 1/s delivers only 3,600 messages within the message-ttl of 1h."},
+		{"expiring", `"fair-by":"k","fair-max-rate":"2/h"`, "may drop part of a backlog, because a key’s fair-max-rate of 2/h delivers only 2 messages within the message-ttl of 1h."},
+		{"expiring", `"fair-by":"k"`, ""},
+		{"slow", `"message-ttl":3600000`, "may drop part of a backlog, because the max-delivery-rate of 2/h delivers only 2 messages within the message-ttl of 1h."},
+		{"slow", `"max-length":10`, "will drop its oldest messages if publishers exceed the max-delivery-rate of 2/h" + full},
+		{"slow", `"max-delivery-rate":"1/h"`, ""},
+		{"ring", `"max-delivery-rate":"1/s"`, "will drop its oldest messages if publishers exceed the max-delivery-rate of 1/s" + full},
+		{"refusing", `"max-delivery-rate":"1/s"`, ""},
+	} {
+		var want []string
+		if c.want != "" {
+			want = append(want, c.queue+" "+c.want)
+		}
+		n.wantSaid("/policies/%2F/p", fmt.Sprintf(`{"pattern":"^%s$","definition":{%s}}`, c.queue, c.definition), want...)
+	}
+
+	const both = `{"pattern":"^expiring$","definition":{"max-delivery-rate":"%s"}}`
+	n.want(201, "", "PUT", "/api/policies/%2F/p", fmt.Sprintf(both, "2/h"))
+	n.wantSaid("/policies/%2F/p", fmt.Sprintf(both, "3/h")) // a higher rate costs nothing
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"amqpd/internal/definitions/importplan"
+	"amqpd/internal/policy"
 )
 
 // sentence describes a loss of the objects in g.
@@ -22,8 +23,14 @@ func (l *loss) sentence(g *group) string {
 		subject = either(one, "The exchange ", "The exchanges ") + subject
 	}
 	switch l.Key {
+	case "message-ttl": // only beside a rate, because a new TTL spares the messages that are there
+		text = slowedExpiry(l.Risk, g.messages, one)
 	case "max-length", "max-length-bytes":
 		text = l.excess(g) + fmt.Sprintf(", because %s will be %s", l.Key, count(l.Limit))
+		if l.Slowed.Key != "" {
+			text = fmt.Sprintf("will %s %s oldest messages if publishers exceed %s until %s %s is reached. With overflow=reject-publish, %s would refuse new ones instead",
+				verb(l.Fate), its, slowing(l.Slowed), l.Key, count(l.Limit), it)
+		}
 	case importplan.KeyWaitingLetters:
 		text = fmt.Sprintf("%s %s that %s still waiting for delivery", either(l.effect == DropsMessages, "will at once discard", "may discard"),
 			Plural(g.messages, "dead letter"), either(g.messages == 1, "is", "are"))
@@ -66,6 +73,20 @@ func (l *loss) excess(g *group) string {
 		return fmt.Sprintf("may later %s up to %s%s, when unacknowledged messages return or delayed messages become due", verb(l.Fate), Plural(g.messages, "message"), inAll)
 	}
 	return fmt.Sprintf("may %s %s", verb(l.Fate), oldest)
+}
+
+// slowedExpiry is the predicate for queues whose rate keeps messages until they expire. messages is 0 if their number is not known.
+func slowedExpiry(r importplan.Risk, messages int64, oneQueue bool) string {
+	loss := "may " + verb(r.Fate) + " part of a backlog"
+	if messages > 0 {
+		loss = "will " + verb(r.Fate) + " at least " + Plural(messages, "message") + either(oneQueue, "", " in all")
+	}
+	return fmt.Sprintf("%s, because %s delivers only %s within the message-ttl of %s", loss, slowing(r.Slowed), Plural(r.Slowed.Within(r.Limit), "message"), millis(r.Limit))
+}
+
+// slowing names a rate.
+func slowing(s importplan.Slowing) string {
+	return either(s.Key == policy.RateKey, "the ", "a key’s ") + s.Key + " of " + s.Rate.String()
 }
 
 // verb says what a queue does with the messages that it gives up.

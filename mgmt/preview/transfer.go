@@ -152,6 +152,9 @@ func arrivalLoss(r importplan.Risk) string {
 	case "max-length-bytes": // of a stream
 		return fmt.Sprintf("holds at most %s, so it would %s its oldest messages", Plural(r.Limit, "byte"), verb(r.Fate))
 	case "message-ttl":
+		if r.Slowed.Key != "" {
+			return slowedExpiry(r, r.Messages, true)
+		}
 		return fmt.Sprintf("will %s the messages that are not consumed within %s", verb(r.Fate), millis(r.Limit))
 	case "max-age":
 		return "will drop the messages once they are older than " + millis(r.Limit)

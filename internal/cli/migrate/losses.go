@@ -80,6 +80,9 @@ func (c comparison) firstRisk(t importplan.Transition) error {
 // explainRisk says how the queue of the target would lose messages, and what to do about it.
 func explainRisk(r importplan.Risk, was, is *policy.Settings) error {
 	setting := fmt.Sprintf("%s is %d", r.Key, r.Limit)
+	if r.Slowed.Key != "" {
+		return fmt.Errorf("its messages may expire on the target before they are delivered: %s is %s there, and %s ms", r.Slowed.Key, r.Slowed.Rate, setting)
+	}
 	switch r.Key {
 	case importplan.KeyExclusive:
 		return errors.New("it is exclusive to a client of the target, and ends with that connection")

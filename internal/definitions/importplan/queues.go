@@ -214,6 +214,9 @@ func (r Risk) reason(c *Transition) string {
 	default:
 		text = fmt.Sprintf("%s would be %d", r.Key, r.Limit)
 	}
+	if r.Slowed.Key != "" {
+		text = fmt.Sprintf("%s would be %s, so a backlog would be cut by its %s of %d", r.Slowed.Key, r.Slowed.Rate, r.Key, r.Limit)
+	}
 	sharesQueue := c.Arrives != nil && c.Holds.Messages() > 0
 	switch {
 	case r.When == Afterwards:

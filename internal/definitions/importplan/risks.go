@@ -56,8 +56,9 @@ type Risk struct {
 	Key      string // the policy key of the setting, or one of the constants below
 	Limit    int64  // the new value of a limit, in milliseconds for a time
 	When     When
-	Messages int64 // how many max-length removes, or how many waiting dead letters are discarded; otherwise 0
-	Fate     Fate  // what becomes of the messages that the queue gives up
+	Messages int64   // how many max-length removes, a rate lets expire, or how many waiting dead letters are discarded; otherwise 0
+	Slowed   Slowing // unless this is the zero value, the setting costs messages only because of this rate
+	Fate     Fate    // what becomes of the messages that the queue gives up
 }
 
 // The keys of risks that are no policy keys.
@@ -105,6 +106,7 @@ func Risks(c Transition) []Risk {
 	if c.Arrives == nil || j.affected > 0 {
 		j.deadLettering()
 	}
+	j.rates()
 	return j.risks
 }
 
