@@ -373,6 +373,10 @@ func (a *Agent) GetMessages(name string, count, maxBody int, how Settlement) (li
 		if err := a.who.caller.check(); err != nil {
 			return err
 		}
+		if r.onlyLooks(how) {
+			list, err = a.copyReady(q, count, maxBody)
+			return err
+		}
 		t := ch.c.batch
 		var taken []store.Range
 		size := 0

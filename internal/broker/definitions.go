@@ -213,6 +213,9 @@ func (b *Broker) complete(who Actor, c meta.Command) (meta.Command, error) {
 	if err := b.checkParameterLimits(who, c); err != nil {
 		return nil, err
 	}
+	if err := b.checkTurnsAreOn(who, c); err != nil {
+		return nil, err
+	}
 	c, err := b.withVhostDefaults(b.state.View(), c)
 	if err != nil {
 		return nil, err

@@ -75,6 +75,19 @@ func (s *Settings) FairConflict() string {
 	return ""
 }
 
+// BrakeKey returns the key of a setting by which the queue holds back messages that its consumers could take, or "".
+func (s *Settings) BrakeKey() string {
+	switch {
+	case s.DeliveryRate.Count > 0:
+		return RateKey
+	case s.Fair.MaxRate.Count > 0:
+		return FairMaxRateKey
+	case s.Fair.MaxUnacked > 0:
+		return FairMaxUnackedKey
+	}
+	return ""
+}
+
 // fairFault returns the error of a policy that asks both for turns and for JMS groups, or "".
 func fairFault(d Definition) string {
 	if d[FairByKey] != nil && d["jms-groups"] == true {

@@ -117,7 +117,7 @@ func unreadable(q *listedQueue) error {
 // be unsafe.
 func (m *migration) planQueue(key queueKey, state mover.State) (*job, error) {
 	from, to := m.from.queues[key], m.to.queues[key]
-	limit := m.from.settings(key).DeliveryLimit
+	limit, brake := m.from.settings(key).DeliveryLimit, m.from.settings(key).BrakeKey()
 	j := &job{ready: state.Ready, Queue: mover.Queue{
 		Vhost: key.vhost, Name: key.name, Octets: from.Bytes / max(1, from.Ready),
 		AutoDelete: from.AutoDelete, Quorum: from.Type == "quorum", DeliveryLimit: limit >= 0, Grouped: from.Arguments["x-group-by"] != nil,
@@ -135,6 +135,9 @@ func (m *migration) planQueue(key queueKey, state mover.State) (*job, error) {
 		return nil, nil
 	case strings.HasPrefix(key.name, "amq."):
 		return nil, errors.New("the source has chosen its name, which cannot be declared on another broker")
+	case brake != "" && !m.from.rabbitMQ && state.Ready > 0:
+		return nil, fmt.Errorf("its %s on the source would hold back the move; remove that from its policy, "+
+			"or first move the messages to a queue without it", brake)
 	case to == nil && m.imported.StaysDeleted(key.planned()):
 		return nil, errStaysDeleted
 	case limit >= 0 && limit < defaultDeliveryLimit && !m.mover.Persist && state.Ready > 0:

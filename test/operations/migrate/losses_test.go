@@ -156,3 +156,15 @@ func TestBothWays(t *testing.T) {
 		})
 	}
 }
+
+func TestQueueWithARateStaysOnTheSource(t *testing.T) {
+	t.Setenv("MIGRATE_FROM", "") // RabbitMQ has no rate
+	p := startNodes(t).pair(t)
+	p.source.fill("q", false, nil, numbered(3))
+	p.source.policy("policies", "slow", 0, object{"max-delivery-rate": "1/h"})
+	p.expect(exitLeft, nil, "its max-delivery-rate on the source would hold back the move")
+	must.Equal(t, p.source.length("q"), 3)
+	p.source.ask("DELETE", "policies/{}/slow", nil, nil)
+	p.expect(0, nil)
+	must.Equal(t, p.target.length("q"), 3)
+}
