@@ -79,7 +79,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A message{{ with $labels.queue }} in {{ . }} ({{ $labels.vhost }}){{ end }} on {{ $labels.instance }} has waited for over an hour"
-          description: "Its queue's consumers are too slow, or missing. The Health page names the queue."
+          description: "Its queue's consumers are too slow or missing, or its delivery rate is too low. The Health page names the queue."
       - alert: AmqpdHungConsumer
         expr: >-
           amqpd_queue_oldest_unacked_age_seconds{queue!=""} > 900
@@ -97,7 +97,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ with $labels.queue }}The queue {{ . }} ({{ $labels.vhost }}){{ else }}A queue{{ end }} on {{ $labels.instance }} keeps discarding messages: {{ $labels.reason }}"
-          description: "They are not dead-lettered. Add consumers, raise the limit or the TTL, or set a dead-letter exchange."
+          description: "They are not dead-lettered. Add consumers, raise the limit, the TTL or the delivery rate, or set a dead-letter exchange."
       - alert: AmqpdQueuePaused
         expr: >-
           amqpd_queue_paused{queue!=""} > 0

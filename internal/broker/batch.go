@@ -579,7 +579,7 @@ func (t *batch) perform(q *localQueue) {
 	if q.core.AwaitsDurable() {
 		q.watchSync()
 	}
-	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0)
+	q.usage.Note(t.now, q.core.Ready() > 0 && q.core.Consumers() > 0 && q.core.Brake() == queue.NoBrake)
 	q.notePeak(t.now)
 	q.touchLocked()
 }

@@ -107,7 +107,7 @@ type QueueState struct {
 	ExclusiveTag    string        // tag of the exclusive consumer, or ""
 	SingleActiveTag string        // tag of the single active consumer, or ""
 	// Capacity is the share of time, from 0 to 1, in which a new message could have been delivered
-	// immediately. It is 0 without consumers.
+	// immediately. It is 0 without consumers. A wait for the queue's own rate, or for a key's limit, does not lower it.
 	Capacity float64
 
 	NextSeq, HeadSeq uint64 // sequence numbers of the next message to arrive and the next to deliver
@@ -143,6 +143,8 @@ type QueueState struct {
 	Hoarding               *Hoarding       `json:"-"`
 	IgnoredPrefetch        int             `json:"-"` // no-ack consumers that have asked for a prefetch limit
 	WithoutHeartbeats      int             `json:"-"` // consumers on the leader's node that hold messages and have heartbeats off
+
+	Turns TurnSigns `json:"-"`
 
 	// These name the clients behind the fields above.
 	LastConsumer ClientIdentity `json:"-"` // the one that left at ConsumerLeft
@@ -292,6 +294,7 @@ func (q *localQueue) view(v *QueueView) {
 	q.viewTurnover(&v.QueueState, now)
 	q.viewExpiries(&v.QueueState)
 	v.IgnoredPrefetch = q.ignoredPrefetch()
+	v.Turns = q.turnSigns()
 	s := q.core.Stats()
 	if v.Groups = s.Groups; s.Prepared > 0 {
 		v.UndecidedAge = time.Duration(max(now-s.OldestUndecided, 1)) * time.Millisecond

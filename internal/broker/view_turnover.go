@@ -60,7 +60,7 @@ func (q *localQueue) noteLeaving(t *batch, part *leaving) {
 		return
 	}
 	for _, k := range part.consumers {
-		if k.Prefetch == 0 && k.Credit == nil && k.ch.limit.Load() == 0 && !k.ch.allowance.metered.Load() && !part.link {
+		if k.Prefetch == 0 && k.Credit == nil && !k.ch.hasSharedLimit() && !part.link {
 			q.turnover.LeaveUnlimited(t.now, k.Unacked(), k.ch.c.pacedClient())
 		}
 	}

@@ -83,6 +83,8 @@ var (
 	kindAbandoned      = kind("abandoned_queues", "queue", 61, "Queues that are left behind", "abandoned")
 	kindNoConsumers    = kind("no_consumers", "queue", 60, "Messages without consumers", "no consumers")
 	kindTransferPaused = kind("transfer_paused", "queue", 55, "Paused transfers", "transfer paused")
+	kindGreedy         = kind("turns_defeated", "queue", 53, "Consumers that defeat the turns of a fair queue", "unfair")
+	kindTurnsIgnored   = kind("turns_ignored", "queue", 52, "Rates and turns without effect", "setting ignored")
 	kindGrowing        = kind("growing", "queue", 50, "Growing backlogs", "growing")
 	kindOld            = kind("old_messages", "queue", 45, "Old messages", "old messages")
 	kindExpiring       = kind("expiring", "queue", 40, "Messages that will expire unconsumed", "expiring")

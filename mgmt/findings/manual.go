@@ -77,6 +77,8 @@ var manualSections = map[string]string{
 	"expiry_blocked":      "use/ttl-and-dead-letters#why-are-expired-messages-not-removed",
 	"abandoned_queues":    "use/ttl-and-dead-letters#how-do-i-delete-an-unused-queue-automatically",
 	"no_consumers":        "reference/findings#warning-or-info",
+	"turns_defeated":      "use/rates-and-fair-queues#let-customers-take-turns",
+	"turns_ignored":       "reference/delivery#rates-and-turns",
 	"growing":             onSlowConsumers,
 	"old_messages":        onSlowConsumers,
 	"expiring":            "use/ttl-and-dead-letters#how-do-i-make-messages-expire",

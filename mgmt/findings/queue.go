@@ -17,7 +17,8 @@ type Circumstances struct {
 	Disturbed bool
 	// NoMajority is set if this node has found that the cluster has no leader.
 	NoMajority bool
-	HasBin     bool // the bin is on
+	HasBin     bool   // the bin is on
+	TurnsOff   string // why an upgrade keeps delivery rates and fair queues off, or ""
 	Refusals   func() []refusal.Row
 	Idle       []broker.IdleConnections
 	// Attended reports whether a queue has had a consumer, also under an earlier leader.
@@ -79,6 +80,7 @@ var (
 		recovered, missingDLX, lettersWithoutDLX, lettersStuck, lettersInBin, losing, full, expiring, expiryBlocked,
 		noConsumers, growing, oldMessages, undecided,
 		redelivery, rejecting, unlimitedPrefetch, ignoredPrefetch, stuck, slowConsumer,
+		greedyConsumers, ignoredTurns,
 	}
 )
 
@@ -129,4 +131,6 @@ const settleTime = 30 * time.Second
 func (q *Queue) isRecent(at int64) bool { return at != 0 && q.since(at) < settleTime }
 
 // isServed reports whether somebody takes messages. basic.get needs no consumer.
-func (q *Queue) isServed() bool { return q.Consumers > 0 || q.Delivered > 0 || q.isPolled() }
+func (q *Queue) isServed() bool {
+	return q.Consumers > 0 || q.Delivered > 0 || q.isPolled() || q.isPolledAtItsRate()
+}

@@ -1,6 +1,7 @@
 package findings
 
 import (
+	"cmp"
 	"time"
 
 	"amqpd/queue"
@@ -123,6 +124,8 @@ func (q *Queue) backlogHasOtherCause() bool {
 // backlogAdvice says what keeps the consumers from taking more. It asks for more of them only if they could work.
 func (q *Queue) backlogAdvice() string {
 	switch {
+	case q.adviceOnBrake() != "":
+		return q.adviceOnBrake()
 	case q.isRecent(q.ConsumerLeft):
 		return "A consumer has just left, so this may pass."
 	case q.Consumers > 0 && q.Delivered == 0 && q.Unacked == 0:
@@ -147,7 +150,7 @@ func oldMessages(q *Queue) *Finding {
 		return nil
 	}
 	return kindOld.found(q.unlessRelaxed(Warning), "The oldest message has waited "+duration(age),
-		"The consumers are behind, still work on it, or always find a higher priority. Look at it on the Messages page.").showing("consumers")
+		cmp.Or(q.adviceOnBrake(), "The consumers are behind, still work on it, or always find a higher priority. Look at it on the Messages page.")).showing("consumers")
 }
 
 func undecided(q *Queue) *Finding {

@@ -169,6 +169,9 @@ func losing(q *Queue) *Finding {
 		return nil
 	}
 	f := kindLosing.found(Critical, loss, losses[reason].advice).showing(losses[reason].clients)
+	if reason == "expired" || reason == "maxlen" || reason == "refused" {
+		f.Advice = cmp.Or(q.adviceOnBrake(), f.Advice)
+	}
 	switch {
 	case reason == "duplicate":
 	case reason == "refused" && q.adviceOnLetters() != "":
@@ -217,7 +220,7 @@ func full(q *Queue) *Finding {
 	if byBytes > byLength {
 		use, key = size(bytes)+" of "+size(q.settings().MaxBytes), "max-length-bytes"
 	}
-	advice := cmp.Or(q.adviceOnLetters(), "Consume them, or raise "+key+".")
+	advice := cmp.Or(q.adviceOnLetters(), q.adviceOnBrake(), "Consume them, or raise "+key+".")
 	displaces := q.settings().Overflow == policy.DropHead && q.Ready > 0
 	intended := displaces && !q.expectsConsumers() // a limit that refuses publishers is never only info
 	if byLength < 1 && byBytes < fullBytes {

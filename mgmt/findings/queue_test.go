@@ -12,6 +12,7 @@ import (
 	"amqpd/internal/policy"
 	"amqpd/internal/protocol/refusal"
 	"amqpd/mgmt/nodes"
+	"amqpd/queue"
 )
 
 const noon = 1_800_000_000_000
@@ -102,7 +103,22 @@ func twoReplicas(second nodes.Copy) change {
 var (
 	deadLetters = argument("x-dead-letter-exchange", amqp.LongStr("dlx"))
 	shortTTL    = argument("x-message-ttl", amqp.Long(20_000))
+	withRate    = argument("x-max-delivery-rate", amqp.LongStr("5/s"))
+	keyLimit    = argument("x-fair-max-unacked", amqp.Long(2))
 )
+
+func atItsRate(q *Queue) {
+	withRate(q)
+	q.Turns.Brake = queue.RateBrake
+}
+
+func fair(q *Queue) { q.EffectivePolicy = policy.Definition{"fair-by": "tenant"} }
+
+func greedy(held int, noAck bool) change {
+	return func(q *Queue) {
+		q.Turns.Greedy = &broker.GreedyConsumers{Consumers: 1, Worst: broker.ClientIdentity{User: "ann", Name: "ann"}, NoAck: noAck, Held: held}
+	}
+}
 
 var queueCases = map[string]struct {
 	queue *Queue
@@ -131,6 +147,26 @@ var queueCases = map[string]struct {
 	"its leader is silent": {queueWith(overloaded, overdue, func(q *Queue) { q.Stale = true }), ""},
 	"paused":               {queueWith(overloaded, condition("paused")), "^warning paused"},
 	"unreadable":           {queueWith(overloaded, func(q *Queue) { q.ReadError = "it cannot be read now: EIO" }), "^critical unreadable: .*message: EIO"},
+
+	"a rate":                    {queueWith(overloaded, atItsRate), "^warning growing: .*max-delivery-rate of 5/s holds the messages back, so more consumers would not help"},
+	"a rate, slow consumers":    {queueWith(overloaded, withRate), "^warning growing: .*Add consumers"},
+	"a rate and an old message": {queueWith(served, atItsRate, func(q *Queue) { q.Oldest.Message = earlier(2 * time.Hour) }), "^warning old_messages: .*Raise the rate"},
+	"a rate and a TTL":          {queueWith(served, expired, atItsRate), "^critical losing: .*Raise the rate, or publish less. They were not dead-lettered"},
+	"a rate and a limit":        {queueWith(served, atItsRate, argument("x-max-length", amqp.Long(1000))), "^critical queue_full: .*Raise the rate"},
+	"polled at its rate":        {queueWith(waiting, attended, atItsRate, func(q *Queue) { q.Polling = &broker.Polling{} }), ""},
+	"the limit of a key":        {queueWith(overloaded, fair, keyLimit, func(q *Queue) { q.Turns.Brake = queue.KeyBrake }), "^warning growing: .*its fair-max-unacked of 2, so more"},
+
+	"fair":                  {queueWith(served, fair), ""},
+	"fair, no prefetch yet": {queueWith(served, fair, greedy(3, false)), "^info turns_defeated: The consumer “ann” has no prefetch limit"},
+	"fair, a hoard":         {queueWith(served, fair, greedy(900, false)), "^warning turns_defeated: .*holds 900"},
+	"fair, no-ack":          {queueWith(served, fair, keyLimit, greedy(0, true)), "^warning turns_defeated: .*no-ack"},
+	"fair, limited keys":    {queueWith(served, fair, keyLimit, greedy(900, false)), ""},
+	"fair, no-ack, a rate":  {queueWith(served, fair, withRate, greedy(0, true)), ""},
+	"fair with groups":      {queueWith(fair, argument("x-group-by", amqp.LongStr("g"))), "^info turns_ignored: fair-by has no effect, because the queue has x-group-by"},
+	"fair with priorities":  {queueWith(fair, argument("x-max-priority", amqp.Long(3))), "^info turns_ignored: .*has x-max-priority"},
+	"fair with a selector":  {queueWith(fair, func(q *Queue) { q.Turns.AwaitsFairness = true }), "^warning turns_ignored: .*a consumer has a selector"},
+	"a limit without a key": {queueWith(keyLimit), "^info turns_ignored: fair-max-unacked has no effect, because the queue has no fair-by"},
+	"a rate in an upgrade":  {queueWith(withRate, func(q *Queue) { q.TurnsOff = "it is held" }), "^warning turns_ignored: max-delivery-rate has no effect.*It is held"},
 
 	"poison":              {queueWith(overloaded, looping), "^critical redelivery: .*6 times in 10 s.*connection ends.*billing.*1,000 messages wait"},
 	"between two crashes": {queueWith(waiting, looping), "^critical redelivery"},
