@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The cases for retries, delays, deduplication, groups and prepared messages each run on a classic and on
+// The cases for retries, delays, deduplication, groups, prepared messages, rates and turns each run on a classic and on
 // a quorum queue. None depends on the speed of the machine: a wait is either longer than the test, or is
 // only checked not to end early.
 
@@ -36,6 +36,7 @@ var patternCases = slices.Concat(
 	onBothTypes("arguments", patternArgumentCases), onBothTypes("retry", retryCases), onBothTypes("delay", delayCases),
 	onBothTypes("deduplication", deduplicationCases), onBothTypes("groups", groupCases),
 	onBothTypes("prepared", preparedCases), onBothTypes("decisions", decisionCases()), onBothTypes("question", questionCases),
+	onBothTypes("rate", rateCases), onBothTypes("fair", fairCases),
 )
 
 func onBothTypes(topic string, cases []patternCase) (all []specCase) {
@@ -145,6 +146,10 @@ var wrongValues = map[string][]any{
 	"x-cache-ttl":                 {0, -1, "1"},
 	"x-cache-size":                {0, -1, 1.5},
 	"x-group-by":                  {"", true},
+	"x-max-delivery-rate":         {100, "0/s", "1.5/s", "1/d", "10000001/s"},
+	"x-fair-by":                   {"", 1},
+	"x-fair-max-unacked":          {0, "1"},
+	"x-fair-max-rate":             {1, "1"},
 	"x-prepared-messages":         {"yes", 1},
 	"x-prepare-timeout":           {0, "1s"},
 	"x-prepare-check-exchange":    {1, strings.Repeat("x", 256)},
