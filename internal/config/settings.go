@@ -385,7 +385,7 @@ var nodeRows = []setting{
 	{
 		key: "cluster-listen", kind: "address",
 		changes: atStart,
-		doc:     "host:port for other nodes of the cluster, TCP and UDP; the next TCP port is also opened, for rolling upgrades; needs cluster-secret; empty runs a standalone node",
+		doc:     "host:port for other nodes of the cluster, TCP and UDP; needs cluster-secret; empty runs a standalone node",
 		rabbit:  rabbitKeys{keys: rabbitconf.PeerKeys, text: rabbitconf.ListenForPeers},
 		set:     into(func(c *Config) *string { return &c.Cluster.Listen }, parse.OptionalAddress),
 	},

@@ -3,7 +3,7 @@ package ctl
 // absent lists the commands of RabbitMQ's tools, including those of later releases, that do not apply
 // to amqpd, each with the reason.
 var absent = map[string]string{
-	"autocomplete": "shell completion is not supported",
+	"autocomplete": "amqpd completion prints a script that completes the commands of amqpd",
 	"certificates": "the settings tls-cert and tls-ca name the files", "cipher_suites": "Go chooses them",
 	"command_line_arguments": "rabbitmqctl environment lists every setting",
 	"consume_event_stream":   "use GET /api/events of the management API",
