@@ -61,8 +61,9 @@ func (q *subject) setPolicy(keys string) {
 	q.via.Ask(http.MethodPut, "/api/policies/%2F/"+q.name, body)
 }
 
-// awaitReplicas waits until all three nodes could lead the queue.
+// awaitReplicas waits until all three nodes could lead the queue, and the first one does.
 func (q *subject) awaitReplicas() {
+	q.via.Shows(q.path()+"?columns=node", `"node":"amqpd@n1"`)
 	switch q.kind {
 	case "mirrored":
 		q.via.Shows(q.path(), `"synchronised_slave_nodes":\["[^"]+","[^"]+"\]`)

@@ -1,6 +1,9 @@
-package backlog
+// Package flood is an AMQP 0-9-1 client for tests with millions of messages. Existing clients spend more time on a message than
+// amqpd does, so this one publishes prepared frames and does not decode what it receives.
+package flood
 
 import (
+	"bytes"
 	"encoding/binary"
 	"math/rand/v2"
 	"net"
@@ -11,91 +14,99 @@ import (
 	"amqpd/amqp"
 )
 
-// timeout limits each read, write and wait.
-const timeout = 60 * time.Second
+// Timeout limits each read, write and wait.
+const Timeout = 60 * time.Second
 
-// client is a connection with one channel.
-type client struct {
-	t   testing.TB
-	nc  net.Conn
-	buf []byte // buf[at:] has been read but not parsed
-	at  int
+// Client is a connection with one channel.
+type Client struct {
+	t    testing.TB
+	Conn net.Conn
+	buf  []byte // buf[at:] has been read but not parsed
+	at   int
 
-	published int          // messages published in confirm mode
-	confirmed atomic.Int64 // highest confirmed delivery tag
-	blocked   atomic.Bool  // connection.blocked was received
+	Published int          // messages published in confirm mode
+	Confirmed atomic.Int64 // highest confirmed delivery tag
+	Blocked   atomic.Bool  // connection.blocked was received
 }
 
-type method interface {
+// Method is a method of AMQP that can be sent.
+type Method interface {
 	Append(dst []byte, channel uint16) []byte
 }
 
-// dial connects and opens channel 1.
-func dial(t testing.TB, addr string) *client {
+// Dial connects and opens channel 1.
+func Dial(t testing.TB, addr string) *Client {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { nc.Close() })
-	c := &client{t: t, nc: nc}
-	c.write([]byte("AMQP\x00\x00\x09\x01"))
-	c.await(amqp.MethodConnectionStart)
+	c := &Client{t: t, Conn: nc}
+	c.Write([]byte("AMQP\x00\x00\x09\x01"))
+	c.Await(amqp.MethodConnectionStart)
 	can := amqp.Table{{Key: "connection.blocked", Value: amqp.Bool(true)}}
-	c.send(0, amqp.ConnectionStartOk{ClientProperties: amqp.Table{{Key: "capabilities", Value: amqp.TableOf(can)}}, Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US"})
-	c.await(amqp.MethodConnectionTune)
-	c.send(0, amqp.ConnectionTuneOk{ChannelMax: 1, FrameMax: 131072})
-	c.send(0, amqp.ConnectionOpen{VirtualHost: "/"})
-	c.await(amqp.MethodConnectionOpenOk)
-	c.send(1, amqp.ChannelOpen{})
-	c.await(amqp.MethodChannelOpenOk)
+	c.Send(0, amqp.ConnectionStartOk{ClientProperties: amqp.Table{{Key: "capabilities", Value: amqp.TableOf(can)}}, Mechanism: "PLAIN", Response: "\x00guest\x00guest", Locale: "en_US"})
+	c.Await(amqp.MethodConnectionTune)
+	c.Send(0, amqp.ConnectionTuneOk{ChannelMax: 1, FrameMax: 131072})
+	c.Send(0, amqp.ConnectionOpen{VirtualHost: "/"})
+	c.Await(amqp.MethodConnectionOpenOk)
+	c.Send(1, amqp.ChannelOpen{})
+	c.Await(amqp.MethodChannelOpenOk)
 	return c
 }
 
-func (c *client) write(b []byte) {
+// Write sends encoded frames.
+func (c *Client) Write(b []byte) {
 	c.t.Helper()
-	c.nc.SetWriteDeadline(time.Now().Add(timeout))
-	if _, err := c.nc.Write(b); err != nil {
+	c.Conn.SetWriteDeadline(time.Now().Add(Timeout))
+	if _, err := c.Conn.Write(b); err != nil {
 		c.t.Fatalf("write: %v", err)
 	}
 }
 
-func (c *client) send(channel uint16, m method) {
+// Send sends a method.
+func (c *Client) Send(channel uint16, m Method) {
 	c.t.Helper()
-	c.write(m.Append(nil, channel))
+	c.Write(m.Append(nil, channel))
 }
 
-// next reads a frame, which is valid until the next call.
-func (c *client) next() amqp.Frame {
+// Next reads a frame, which is valid until the next call.
+func (c *Client) Next() amqp.Frame {
 	c.t.Helper()
+	f, err := c.read()
+	if err != nil {
+		c.t.Fatalf("read: %v", err)
+	}
+	return f
+}
+
+func (c *Client) read() (amqp.Frame, error) {
 	for {
 		f, n, err := amqp.ParseFrame(c.buf[c.at:], 0)
-		if err != nil {
-			c.t.Fatalf("frame: %v", err)
-		}
-		if n > 0 {
+		if err != nil || n > 0 {
 			c.at += n
-			return f
+			return f, err
 		}
 		c.buf = append(c.buf[:0], c.buf[c.at:]...)
 		c.at = 0
 		if cap(c.buf)-len(c.buf) < 64<<10 {
 			c.buf = append(make([]byte, 0, 2*cap(c.buf)+128<<10), c.buf...)
 		}
-		c.nc.SetReadDeadline(time.Now().Add(timeout))
-		got, err := c.nc.Read(c.buf[len(c.buf):cap(c.buf)])
+		c.Conn.SetReadDeadline(time.Now().Add(Timeout))
+		got, err := c.Conn.Read(c.buf[len(c.buf):cap(c.buf)])
 		c.buf = c.buf[:len(c.buf)+got]
 		if err != nil {
-			c.t.Fatalf("read: %v", err)
+			return f, err
 		}
 	}
 }
 
-// await reads until the method id arrives, and returns its arguments.
-func (c *client) await(id amqp.MethodID) []byte {
+// Await reads until the method id arrives, and returns its arguments.
+func (c *Client) Await(id amqp.MethodID) []byte {
 	c.t.Helper()
 	for {
-		f := c.next()
+		f := c.Next()
 		if f.Type != amqp.FrameMethod {
 			continue
 		}
@@ -104,141 +115,142 @@ func (c *client) await(id amqp.MethodID) []byte {
 		case id:
 			return args
 		case amqp.MethodConnectionBlocked:
-			c.blocked.Store(true)
+			c.Blocked.Store(true)
 		case amqp.MethodConnectionClose, amqp.MethodChannelClose:
 			c.t.Fatalf("closed: %q", args)
 		}
 	}
 }
 
-func (c *client) declare(queue string) {
-	c.send(1, amqp.QueueDeclare{Queue: queue, Durable: true})
-	c.await(amqp.MethodQueueDeclareOk)
-}
+// Declare declares a durable queue.
+func (c *Client) Declare(queue string) { c.DeclareWith(queue, nil) }
 
-// ready returns the number of ready messages in a queue.
-func (c *client) ready(queue string) int {
-	c.send(1, amqp.QueueDeclare{Queue: queue, Passive: true})
+// Ready returns the number of ready messages in a queue.
+func (c *Client) Ready(queue string) int {
+	c.Send(1, amqp.QueueDeclare{Queue: queue, Passive: true})
 	var ok amqp.QueueDeclareOk
-	if err := ok.Parse(c.await(amqp.MethodQueueDeclareOk)); err != nil {
+	if err := ok.Parse(c.Await(amqp.MethodQueueDeclareOk)); err != nil {
 		c.t.Fatal(err)
 	}
 	return int(ok.MessageCount)
 }
 
-// load is a pre-encoded batch of messages whose bodies start with a sequence number.
-type load struct {
-	queue   string
+// Load is a pre-encoded batch of messages whose bodies start with a sequence number.
+type Load struct {
+	Queue   string
 	size    int // body size
 	mode    uint8
-	frames  []byte // perWrite encoded messages
-	numbers []int  // offsets of the sequence numbers in frames
+	Frames  []byte // PerWrite encoded messages
+	Numbers []int  // offsets of the sequence numbers in Frames
 
 	value  func(n int) int64 // the header of message n; nil if the messages have none
-	values []int             // offsets of the headers' values in frames
+	values []int             // offsets of the headers' values in Frames
 
-	random *rand.ChaCha8 // fills the bodies, so that they cannot be compressed; nil leaves them zero
+	Random *rand.ChaCha8 // fills the bodies, so that they cannot be compressed; nil leaves them zero
 }
 
+// The sizes of batches, in messages.
 const (
-	perWrite = 100  // messages per socket write
+	PerWrite = 100  // messages per socket write
 	window   = 5000 // maximum unconfirmed messages
-	prefetch = 2000
-	perAck   = 200
+	Prefetch = 2000
+	PerAck   = 200
 )
 
-func newLoad(queue string, size int, mode uint8) *load {
-	l := &load{queue: queue, size: size, mode: mode}
+// NewLoad returns a load with a body size and a delivery mode.
+func NewLoad(queue string, size int, mode uint8) *Load {
+	l := &Load{Queue: queue, size: size, mode: mode}
 	properties := &amqp.PropertyList{DeliveryMode: mode}
-	for range perWrite {
-		l.frames = amqp.BasicPublish{RoutingKey: queue}.Append(l.frames, 1)
-		l.frames = amqp.AppendHeaderFrame(l.frames, 1, amqp.AppendHeaderPayload(nil, uint64(size), properties))
-		l.numbers = append(l.numbers, len(l.frames)+amqp.FrameOverhead-1)
-		l.frames = amqp.AppendBodyFrames(l.frames, 1, make([]byte, size), 131072)
+	for range PerWrite {
+		l.Frames = amqp.BasicPublish{RoutingKey: queue}.Append(l.Frames, 1)
+		l.Frames = amqp.AppendHeaderFrame(l.Frames, 1, amqp.AppendHeaderPayload(nil, uint64(size), properties))
+		l.Numbers = append(l.Numbers, len(l.Frames)+amqp.FrameOverhead-1)
+		l.Frames = amqp.AppendBodyFrames(l.Frames, 1, make([]byte, size), 131072)
 	}
 	return l
 }
 
-// fill publishes the messages numbered [from, to) and waits for their confirms. The count must be a
-// multiple of perWrite.
-func (c *client) fill(l *load, from, to int) {
-	c.send(1, amqp.ConfirmSelect{})
-	c.await(amqp.MethodConfirmSelectOk)
-	before := c.published
-	c.published += to - from
-	confirmed := func() int { return int(c.confirmed.Load()) - before }
+// Fill publishes the messages numbered [from, to) and waits for their confirms. The count must be a
+// multiple of PerWrite.
+func (c *Client) Fill(l *Load, from, to int) {
+	c.Send(1, amqp.ConfirmSelect{})
+	c.Await(amqp.MethodConfirmSelectOk)
+	before := c.Published
+	c.Published += to - from
+	confirmed := func() int { return int(c.Confirmed.Load()) - before }
 	more := make(chan struct{}, 1)
 	go func() {
 		for confirmed() < to-from {
 			var ack amqp.BasicAck
-			if err := ack.Parse(c.await(amqp.MethodBasicAck)); err != nil {
+			if err := ack.Parse(c.Await(amqp.MethodBasicAck)); err != nil {
 				c.t.Errorf("confirm: %v", err)
 				return
 			}
-			c.confirmed.Store(max(c.confirmed.Load(), int64(ack.DeliveryTag))) // RabbitMQ confirms out of order
+			c.Confirmed.Store(max(c.Confirmed.Load(), int64(ack.DeliveryTag))) // RabbitMQ confirms out of order
 			select {
 			case more <- struct{}{}:
 			default:
 			}
 		}
 	}()
-	for n := from; n < to; n += perWrite {
-		for n-from+perWrite-confirmed() > window {
+	for n := from; n < to; n += PerWrite {
+		for n-from+PerWrite-confirmed() > window {
 			c.wait(more)
 		}
-		for i, at := range l.numbers {
-			if l.random != nil {
-				l.random.Read(l.frames[at : at+l.size])
+		for i, at := range l.Numbers {
+			if l.Random != nil {
+				l.Random.Read(l.Frames[at : at+l.size])
 			}
-			binary.BigEndian.PutUint64(l.frames[at:], uint64(n+i))
+			binary.BigEndian.PutUint64(l.Frames[at:], uint64(n+i))
 			if l.value != nil {
-				binary.BigEndian.PutUint64(l.frames[l.values[i]:], uint64(l.value(n+i)))
+				binary.BigEndian.PutUint64(l.Frames[l.values[i]:], uint64(l.value(n+i)))
 			}
 		}
-		c.write(l.frames)
+		c.Write(l.Frames)
 	}
 	for confirmed() < to-from {
 		c.wait(more)
 	}
 }
 
-func (c *client) wait(more <-chan struct{}) {
+func (c *Client) wait(more <-chan struct{}) {
 	c.t.Helper()
 	select {
 	case <-more:
-	case <-time.After(timeout):
+	case <-time.After(Timeout):
 		c.t.Fatal("no confirm")
 	}
 }
 
-func (c *client) subscribe(queue string) {
-	c.send(1, amqp.BasicQos{PrefetchCount: prefetch})
-	c.await(amqp.MethodBasicQosOk)
-	c.send(1, amqp.BasicConsume{Queue: queue})
-	c.await(amqp.MethodBasicConsumeOk)
+// Subscribe starts a consumer that may hold Prefetch messages.
+func (c *Client) Subscribe(queue string) {
+	c.Send(1, amqp.BasicQos{PrefetchCount: Prefetch})
+	c.Await(amqp.MethodBasicQosOk)
+	c.Send(1, amqp.BasicConsume{Queue: queue})
+	c.Await(amqp.MethodBasicConsumeOk)
 }
 
-// drain consumes and acknowledges the messages numbered [from, to), and checks their order.
-func (c *client) drain(queue string, size, from, to int) {
-	c.subscribe(queue)
+// Drain consumes and acknowledges the messages numbered [from, to), and checks their order.
+func (c *Client) Drain(queue string, size, from, to int) {
+	c.Subscribe(queue)
 	for n := from; n < to; n++ {
-		body := c.body()
+		body := c.Body()
 		if len(body) != size {
 			c.t.Fatalf("message %d has %d bytes, want %d", n, len(body), size)
 		}
 		if got := int(binary.BigEndian.Uint64(body)); got != n {
 			c.t.Fatalf("got message %d, want %d", got, n)
 		}
-		if tag := n + 1 - from; tag%perAck == 0 || n == to-1 {
-			c.send(1, amqp.BasicAck{DeliveryTag: uint64(tag), Multiple: true})
+		if tag := n + 1 - from; tag%PerAck == 0 || n == to-1 {
+			c.Send(1, amqp.BasicAck{DeliveryTag: uint64(tag), Multiple: true})
 		}
 	}
 }
 
-// body returns the body of the next delivery, which must fit in one frame.
-func (c *client) body() []byte {
+// Body returns the body of the next delivery, which must fit in one frame.
+func (c *Client) Body() []byte {
 	for {
-		switch f := c.next(); f.Type {
+		switch f := c.Next(); f.Type {
 		case amqp.FrameBody:
 			return f.Payload
 		case amqp.FrameMethod:
@@ -246,6 +258,58 @@ func (c *client) body() []byte {
 			case amqp.MethodConnectionClose, amqp.MethodChannelClose:
 				c.t.Fatalf("closed: %q", args)
 			}
+		}
+	}
+}
+
+// NewHeaderLoad returns a load of persistent messages that have one header, with the number that value returns
+// for each message.
+func NewHeaderLoad(queue, header string, size int, value func(n int) int64) *Load {
+	const marker = 0x0102030405060708
+	l := &Load{Queue: queue, size: size, value: value}
+	properties := &amqp.PropertyList{DeliveryMode: 2, Headers: amqp.Table{{Key: header, Value: amqp.Long(marker)}}}
+	for range PerWrite {
+		l.Frames = amqp.BasicPublish{RoutingKey: queue}.Append(l.Frames, 1)
+		l.Frames = amqp.AppendHeaderFrame(l.Frames, 1, amqp.AppendHeaderPayload(nil, uint64(size), properties))
+		l.values = append(l.values, bytes.LastIndex(l.Frames, binary.BigEndian.AppendUint64(nil, marker)))
+		l.Numbers = append(l.Numbers, len(l.Frames)+amqp.FrameOverhead-1)
+		l.Frames = amqp.AppendBodyFrames(l.Frames, 1, make([]byte, size), 131072)
+	}
+	return l
+}
+
+// DeclareWith is Declare with arguments.
+func (c *Client) DeclareWith(queue string, arguments amqp.Table) {
+	c.Send(1, amqp.QueueDeclare{Queue: queue, Durable: true, Arguments: arguments})
+	c.Await(amqp.MethodQueueDeclareOk)
+}
+
+// Take consumes count messages in any order, and calls got with the number of each.
+func (c *Client) Take(queue string, count int, got func(n int)) {
+	c.Subscribe(queue)
+	for tag := 1; tag <= count; tag++ {
+		got(int(binary.BigEndian.Uint64(c.Body())))
+		if tag%PerAck == 0 || tag == count {
+			c.Send(1, amqp.BasicAck{DeliveryTag: uint64(tag), Multiple: true})
+		}
+	}
+}
+
+// Follow calls got for each delivery after Subscribe, and acknowledges them, until the connection ends for any reason.
+func (c *Client) Follow(got func()) {
+	for tag := uint64(0); ; {
+		f, err := c.read()
+		if err != nil {
+			return
+		}
+		if f.Type != amqp.FrameBody {
+			continue
+		}
+		got()
+		tag++
+		if tag%PerAck == 0 {
+			c.Conn.SetWriteDeadline(time.Now().Add(Timeout))
+			c.Conn.Write(amqp.BasicAck{DeliveryTag: tag, Multiple: true}.Append(nil, 1)) // after an error, the next read fails too
 		}
 	}
 }

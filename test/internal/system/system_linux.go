@@ -1,7 +1,9 @@
 package system
 
 import (
+	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 	"testing"
 
@@ -29,3 +31,15 @@ func Allocate(f *os.File, offset, size int64) error {
 
 // SyncData makes a file's content durable.
 func SyncData(f *os.File) error { return syscall.Fdatasync(int(f.Fd())) }
+
+// Evict drops the synced files below a directory from the page cache.
+func Evict(t testing.TB, dir string) {
+	must.OK(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, _ error) error {
+		f, err := os.Open(path)
+		if err != nil {
+			return nil //nolint:nilerr // a socket, or a file that the broker has just removed
+		}
+		defer f.Close()
+		return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
+	}))
+}

@@ -25,3 +25,9 @@ func Allocate(*os.File, int64, int64) error { return syscall.EOPNOTSUPP }
 
 // SyncData makes a file's content durable.
 func SyncData(f *os.File) error { return f.Sync() }
+
+// Evict skips the test.
+func Evict(t testing.TB, _ string) {
+	t.Helper()
+	t.Skip("only Linux can drop files from the page cache")
+}

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"amqpd/test/internal/must"
+	"amqpd/test/internal/system"
 )
 
 // usage is what a disk has done.
@@ -106,14 +106,7 @@ func (v *volume) sync() { run(v.t, "sync", "--file-system", v.dir) }
 // evict drops the volume's files from the page cache.
 func (v *volume) evict() {
 	v.sync()
-	must.OK(v.t, filepath.WalkDir(v.dir, func(path string, _ fs.DirEntry, _ error) error {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil //nolint:nilerr // a socket, or a file that the broker has just removed
-		}
-		defer f.Close()
-		return unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED)
-	}))
+	system.Evict(v.t, v.dir)
 }
 
 // awaitQuiet waits until a broker's background work has ended.

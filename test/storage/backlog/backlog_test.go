@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/flood"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
@@ -29,10 +30,10 @@ const (
 func count(t *testing.T) int {
 	t.Helper()
 	n := int(node.Setting(t, "BACKLOG_COUNT", defaultMessages))
-	if n < perWrite {
-		t.Fatalf("BACKLOG_COUNT is %d: it must be at least %d", n, perWrite)
+	if n < flood.PerWrite {
+		t.Fatalf("BACKLOG_COUNT is %d: it must be at least %d", n, flood.PerWrite)
 	}
-	return n / perWrite * perWrite
+	return n / flood.PerWrite * flood.PerWrite
 }
 
 // phase is a part of a test whose peak memory is measured separately.
@@ -67,16 +68,16 @@ func TestBacklog(t *testing.T) {
 	system.NeedsProc(t)
 	total := count(t)
 	n := amqpd.Start(t)
-	publisher, holder := dial(t, n.Addr), dial(t, n.Addr)
-	publisher.declare(queueName)
-	l := newLoad(queueName, bodySize, 2)
+	publisher, holder := flood.Dial(t, n.Addr), flood.Dial(t, n.Addr)
+	publisher.Declare(queueName)
+	l := flood.NewLoad(queueName, bodySize, 2)
 
-	publisher.fill(l, 0, perWrite)
-	holder.send(1, amqp.BasicGet{Queue: queueName})
-	holder.await(amqp.MethodBasicGetOk)
-	consumer := dial(t, n.Addr)
+	publisher.Fill(l, 0, flood.PerWrite)
+	holder.Send(1, amqp.BasicGet{Queue: queueName})
+	holder.Await(amqp.MethodBasicGetOk)
+	consumer := flood.Dial(t, n.Addr)
 	p := begin(t, n, "fill")
-	publisher.fill(l, perWrite, total)
+	publisher.Fill(l, flood.PerWrite, total)
 	p.end(total)
 
 	p = begin(t, n, "idle")
@@ -84,14 +85,14 @@ func TestBacklog(t *testing.T) {
 	p.end(0)
 
 	p = begin(t, n, "drain")
-	consumer.drain(queueName, bodySize, 1, total)
+	consumer.Drain(queueName, bodySize, 1, total)
 	p.end(total)
 
 	p = begin(t, n, "empty")
 	awaitSpace(t, n)
 	p.end(0)
-	holder.send(1, amqp.BasicReject{DeliveryTag: 1, Requeue: true})
-	if body := consumer.body(); body[7] != 0 || len(body) != bodySize {
+	holder.Send(1, amqp.BasicReject{DeliveryTag: 1, Requeue: true})
+	if body := consumer.Body(); body[7] != 0 || len(body) != bodySize {
 		t.Error("the message that was kept is not the first one")
 	}
 }
@@ -103,16 +104,16 @@ func TestTransient(t *testing.T) {
 	const limit = 256 << 20
 	total := max(count(t)/5, 2*defaultMessages)
 	n := amqpd.Start(t, "--memory-limit", "256MiB")
-	c := dial(t, n.Addr)
-	c.declare(queueName)
+	c := flood.Dial(t, n.Addr)
+	c.Declare(queueName)
 	for _, p := range []struct {
 		name     string
 		messages int
 		do       func()
 	}{
-		{"fill", total, func() { c.fill(newLoad(queueName, bodySize, 1), 0, total) }},
+		{"fill", total, func() { c.Fill(flood.NewLoad(queueName, bodySize, 1), 0, total) }},
 		{"idle", 0, func() { time.Sleep(2 * time.Second) }}, // the memory alarm is checked once a second
-		{"drain", total, func() { dial(t, n.Addr).drain(queueName, bodySize, 0, total) }},
+		{"drain", total, func() { flood.Dial(t, n.Addr).Drain(queueName, bodySize, 0, total) }},
 	} {
 		phase := begin(t, n, p.name)
 		p.do()
@@ -121,7 +122,7 @@ func TestTransient(t *testing.T) {
 			t.Errorf("%s: the node held %d MB of %d", p.name, peak/node.MB, limit/node.MB)
 		}
 	}
-	if c.blocked.Load() {
+	if c.Blocked.Load() {
 		t.Error("the publisher was blocked")
 	}
 	awaitSpace(t, n)
@@ -130,7 +131,7 @@ func TestTransient(t *testing.T) {
 // awaitSpace waits until the disk space of the consumed messages has been freed.
 func awaitSpace(t *testing.T, n *node.Node) {
 	t.Helper()
-	for end := time.Now().Add(timeout); n.DiskUsage() > maxDisk; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(flood.Timeout); n.DiskUsage() > maxDisk; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Errorf("the data directory takes %d MB although the queue is almost empty, at most %d are allowed", n.DiskUsage()/node.MB, maxDisk/node.MB)
 			return
@@ -142,15 +143,15 @@ func awaitSpace(t *testing.T, n *node.Node) {
 func TestStart(t *testing.T) {
 	total := count(t)
 	n := amqpd.Start(t)
-	c := dial(t, n.Addr)
-	c.declare(queueName)
-	c.fill(newLoad(queueName, bodySize, 2), 0, total)
-	restart(t, n, fmt.Sprint(total, " messages"), func(c *client) {
-		if got := c.ready(queueName); got != total {
+	c := flood.Dial(t, n.Addr)
+	c.Declare(queueName)
+	c.Fill(flood.NewLoad(queueName, bodySize, 2), 0, total)
+	restart(t, n, fmt.Sprint(total, " messages"), func(c *flood.Client) {
+		if got := c.Ready(queueName); got != total {
 			t.Fatalf("%d messages came back of %d", got, total)
 		}
 	})
-	dial(t, n.Addr).drain(queueName, bodySize, 0, perWrite)
+	flood.Dial(t, n.Addr).Drain(queueName, bodySize, 0, flood.PerWrite)
 }
 
 // TestStartManyQueues measures restarts with many durable queues: one per 100 messages of
@@ -164,17 +165,17 @@ func TestStartManyQueues(t *testing.T) {
 	}
 	n.DeclareQueues(names)
 	filled := queues / 100
-	c := dial(t, n.Addr)
+	c := flood.Dial(t, n.Addr)
 	for i := range filled {
-		c.fill(newLoad(manyName(i*100), bodySize, 2), 0, perWrite)
+		c.Fill(flood.NewLoad(manyName(i*100), bodySize, 2), 0, flood.PerWrite)
 	}
-	restart(t, n, fmt.Sprint(queues, " queues"), func(c *client) {
+	restart(t, n, fmt.Sprint(queues, " queues"), func(c *flood.Client) {
 		for i := range filled {
-			if got := c.ready(manyName(i * 100)); got != perWrite {
-				t.Fatalf("%s has %d messages of %d", manyName(i*100), got, perWrite)
+			if got := c.Ready(manyName(i * 100)); got != flood.PerWrite {
+				t.Fatalf("%s has %d messages of %d", manyName(i*100), got, flood.PerWrite)
 			}
 		}
-		if got := c.ready(manyName(queues - 1)); got != 0 {
+		if got := c.Ready(manyName(queues - 1)); got != 0 {
 			t.Fatalf("an empty queue has %d messages", got)
 		}
 	})
@@ -182,7 +183,7 @@ func TestStartManyQueues(t *testing.T) {
 
 // restart restarts a node after a kill and after a clean stop. Each time it checks the startup CPU
 // time and calls verify. The log line describes the node's contents as holds.
-func restart(t *testing.T, n *node.Node, holds string, verify func(c *client)) {
+func restart(t *testing.T, n *node.Node, holds string, verify func(c *flood.Client)) {
 	t.Helper()
 	for _, stop := range []struct {
 		name string
@@ -196,7 +197,7 @@ func restart(t *testing.T, n *node.Node, holds string, verify func(c *client)) {
 		if cpu > maxStartCPU {
 			t.Errorf("%s: the start took %v of CPU time, at most %v are allowed", stop.name, cpu, maxStartCPU)
 		}
-		verify(dial(t, n.Addr))
+		verify(flood.Dial(t, n.Addr))
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/flood"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
@@ -27,28 +28,28 @@ func TestBackup(t *testing.T) {
 	total, size := count(t), int(node.Setting(t, "BACKUP_SIZE", 256))
 	source := amqpd.StartCluster(t, 3).Nodes
 	source[0].Ask(http.MethodPut, "/api/policies/%2F/ha", `{"pattern": "", "definition": {"ha-mode": "all"}}`)
-	publisher, l := dial(t, source[0].Addr), newLoad(queueName, size, 2)
-	l.random = rand.NewChaCha8([32]byte{})
-	publisher.declare(queueName)
+	publisher, l := flood.Dial(t, source[0].Addr), flood.NewLoad(queueName, size, 2)
+	l.Random = rand.NewChaCha8([32]byte{})
+	publisher.Declare(queueName)
 	awaitReplicas(t, source[0], queueName)
-	publisher.fill(l, 0, total)
+	publisher.Fill(l, 0, total)
 
 	var confirmed, acked atomic.Int64
 	var longest time.Duration
 	var stop atomic.Bool
 	var clients sync.WaitGroup
 	confirmed.Store(int64(total))
-	consumer := dial(t, source[2].Addr)
-	consumer.subscribe(queueName)
+	consumer := flood.Dial(t, source[2].Addr)
+	consumer.Subscribe(queueName)
 	clients.Go(func() {
 		for pace := time.NewTicker(10 * time.Millisecond); !stop.Load(); <-pace.C {
 			began, next := time.Now(), int(confirmed.Load())
-			publisher.fill(l, next, next+perWrite)
-			confirmed.Add(perWrite)
-			for range perWrite {
-				consumer.body()
+			publisher.Fill(l, next, next+flood.PerWrite)
+			confirmed.Add(flood.PerWrite)
+			for range flood.PerWrite {
+				consumer.Body()
 			}
-			consumer.send(1, amqp.BasicAck{DeliveryTag: uint64(acked.Add(perWrite)), Multiple: true})
+			consumer.Send(1, amqp.BasicAck{DeliveryTag: uint64(acked.Add(flood.PerWrite)), Multiple: true})
 			longest = max(longest, time.Since(began))
 		}
 	})
@@ -75,20 +76,20 @@ func TestBackup(t *testing.T) {
 
 	target := amqpd.StartCluster(t, 2).Nodes
 	measure(t, target, "restore", file, "--data-dir", target[0].Data())
-	reader := dial(t, target[1].Addr)
-	restored := reader.ready(queueName)
-	reader.subscribe(queueName)
+	reader := flood.Dial(t, target[1].Addr)
+	restored := reader.Ready(queueName)
+	reader.Subscribe(queueName)
 	from := 0
 	for i := range restored {
-		number := int(binary.BigEndian.Uint64(reader.body()))
+		number := int(binary.BigEndian.Uint64(reader.Body()))
 		if i == 0 {
 			from = number
 		}
 		if number != from+i {
 			t.Fatalf("message %d follows %d", number, from+i-1)
 		}
-		if (i+1)%perAck == 0 {
-			reader.send(1, amqp.BasicAck{DeliveryTag: uint64(i + 1), Multiple: true})
+		if (i+1)%flood.PerAck == 0 {
+			reader.Send(1, amqp.BasicAck{DeliveryTag: uint64(i + 1), Multiple: true})
 		}
 	}
 	if from > first || from+restored < last {

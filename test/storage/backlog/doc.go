@@ -6,8 +6,7 @@
 //	                          v
 //	       RSS and its peak, size of the data directory, startup time
 //
-// The package has its own AMQP client, because existing clients spend more time per message than amqpd
-// does. The tests use 100,000 messages unless BACKLOG_COUNT is set. `make backlog` uses ten million,
+// The tests use 100,000 messages unless BACKLOG_COUNT is set. `make backlog` uses ten million,
 // which takes a few minutes and 12 GB in the temporary directory.
 //
 // `make copies` measures the cost of adding a replica to a long queue, and `make backup` that of a backup and its restore.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/flood"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
@@ -38,9 +39,9 @@ type pair struct {
 // filled starts a cluster and fills the queue with total messages.
 func filled(t *testing.T, total int) *pair {
 	nodes := amqpd.StartCluster(t, 3).Nodes
-	c := dial(t, nodes[0].Addr)
-	c.declare(queueName)
-	c.fill(newLoad(queueName, smallBody, 2), 0, total)
+	c := flood.Dial(t, nodes[0].Addr)
+	c.Declare(queueName)
+	c.Fill(flood.NewLoad(queueName, smallBody, 2), 0, total)
 	return &pair{t, nodes[0], nodes[1], total}
 }
 
@@ -69,7 +70,7 @@ func (p *pair) status() (q mirrored) {
 // awaitSync waits until the mirror is in sync.
 func (p *pair) awaitSync() {
 	for began := time.Now(); len(p.status().Synced) == 0; time.Sleep(100 * time.Millisecond) {
-		if time.Since(began) > 10*timeout {
+		if time.Since(began) > 10*flood.Timeout {
 			p.t.Fatal("the mirror is not in sync")
 		}
 	}
@@ -84,12 +85,12 @@ type pace struct {
 func (p *pace) rate() float64 { return float64(p.messages) / p.took.Seconds() }
 
 // measure measures a publisher for one turn, or until over returns true.
-func (p *pace) measure(c *client, over func() bool) {
-	was, began := c.confirmed.Load(), time.Now()
+func (p *pace) measure(c *flood.Client, over func() bool) {
+	was, began := c.Confirmed.Load(), time.Now()
 	for time.Since(began) < turn && !over() {
 		time.Sleep(100 * time.Millisecond)
 	}
-	p.messages, p.took = p.messages+c.confirmed.Load()-was, p.took+time.Since(began)
+	p.messages, p.took = p.messages+c.Confirmed.Load()-was, p.took+time.Since(began)
 }
 
 // TestNewCopy adds a mirror to a long queue while a publisher runs at full rate on another queue. To
@@ -143,16 +144,16 @@ func TestNewCopy_BusyQueue(t *testing.T) {
 }
 
 // publish runs a publisher at full rate until stop is called.
-func (p *pair) publish(queue string) (c *client, stop func()) {
-	c = dial(p.t, p.leader.Addr)
-	c.declare(queue)
+func (p *pair) publish(queue string) (c *flood.Client, stop func()) {
+	c = flood.Dial(p.t, p.leader.Addr)
+	c.Declare(queue)
 	ctx, cancel := context.WithCancel(p.t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		l, each := newLoad(queue, smallBody, 2), 1000*perWrite
+		l, each := flood.NewLoad(queue, smallBody, 2), 1000*flood.PerWrite
 		for n := 0; ctx.Err() == nil; n += each {
-			c.fill(l, n, n+each)
+			c.Fill(l, n, n+each)
 		}
 	}()
 	return c, func() { cancel(); <-done }
@@ -178,7 +179,7 @@ func TestMirror(t *testing.T) {
 	p.awaitSync()
 	took := time.Since(began)
 	var holds node.Footprint
-	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(time.Second) { // memory is released gradually
+	for end := time.Now().Add(flood.Timeout); time.Now().Before(end); time.Sleep(time.Second) { // memory is released gradually
 		if holds = p.mirror.Footprint(); holds.RSS < maxMirrorMemory {
 			break
 		}
@@ -189,8 +190,8 @@ func TestMirror(t *testing.T) {
 	}
 
 	p.mirror.Stop()
-	c := dial(t, p.leader.Addr)
-	c.fill(newLoad(queueName, smallBody, 2), 0, missed)
+	c := flood.Dial(t, p.leader.Addr)
+	c.Fill(flood.NewLoad(queueName, smallBody, 2), 0, missed)
 	before := p.leader.Written()
 	p.mirror.Restart()
 	cpu := p.mirror.CPU()

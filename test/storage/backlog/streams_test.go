@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/flood"
 	"amqpd/test/internal/system"
 	"amqpd/test/node"
 )
@@ -57,9 +58,9 @@ func TestManyStreams(t *testing.T) {
 	}
 	n := amqpd.Start(t)
 	declareStreams(t, n, names...)
-	c := dial(t, n.Addr)
-	c.send(1, amqp.ConfirmSelect{})
-	c.await(amqp.MethodConfirmSelectOk)
+	c := flood.Dial(t, n.Addr)
+	c.Send(1, amqp.ConfirmSelect{})
+	c.Await(amqp.MethodConfirmSelectOk)
 	header, body := amqp.AppendHeaderPayload(nil, 100, &amqp.PropertyList{}), make([]byte, 100)
 	var latencies []time.Duration
 	began, cpu := time.Now(), n.CPU()
@@ -68,13 +69,13 @@ func TestManyStreams(t *testing.T) {
 		for _, name := range names[i%writes*streams/writes : (i%writes+1)*streams/writes] {
 			frames = amqp.AppendHeaderFrame(amqp.BasicPublish{RoutingKey: name}.Append(frames, 1), 1, header)
 			frames = amqp.AppendBodyFrames(frames, 1, body, 131072)
-			c.published++
+			c.Published++
 		}
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / writes)))
 		sent := time.Now()
-		c.write(frames)
-		for ack := (amqp.BasicAck{}); int(ack.DeliveryTag) < c.published && len(frames) > 0; {
-			if err := ack.Parse(c.await(amqp.MethodBasicAck)); err != nil {
+		c.Write(frames)
+		for ack := (amqp.BasicAck{}); int(ack.DeliveryTag) < c.Published && len(frames) > 0; {
+			if err := ack.Parse(c.Await(amqp.MethodBasicAck)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -88,31 +89,31 @@ func TestManyStreams(t *testing.T) {
 	if took := startAfterKill(t, n); streams >= manyStreams && took > maxStreamStart {
 		t.Errorf("the start took %v, at most %v is allowed", took, maxStreamStart)
 	}
-	c = dial(t, n.Addr)
+	c = flood.Dial(t, n.Addr)
 	for _, name := range names {
-		if got := c.ready(name); got != seconds {
+		if got := c.Ready(name); got != seconds {
 			t.Fatalf("%s has %d messages, want %d", name, got, seconds)
 		}
 	}
 }
 
 // readStream subscribes at an offset or a time.
-func (c *client) readStream(name string, at amqp.Value) {
-	c.send(1, amqp.BasicQos{PrefetchCount: prefetch})
-	c.await(amqp.MethodBasicQosOk)
-	c.send(1, amqp.BasicConsume{Queue: name, Arguments: amqp.Table{{Key: "x-stream-offset", Value: at}}})
-	c.await(amqp.MethodBasicConsumeOk)
+func readStream(c *flood.Client, name string, at amqp.Value) {
+	c.Send(1, amqp.BasicQos{PrefetchCount: flood.Prefetch})
+	c.Await(amqp.MethodBasicQosOk)
+	c.Send(1, amqp.BasicConsume{Queue: name, Arguments: amqp.Table{{Key: "x-stream-offset", Value: at}}})
+	c.Await(amqp.MethodBasicConsumeOk)
 }
 
 // follow reads the messages of a stream from a number on, as long as more returns true.
-func (c *client) follow(from int, more func(read int) bool) {
+func follow(t *testing.T, c *flood.Client, from int, more func(read int) bool) {
 	for read := 0; more(read); {
-		if got := int(binary.BigEndian.Uint64(c.body())); got != from+read {
-			c.t.Errorf("got message %d, want %d", got, from+read)
+		if got := int(binary.BigEndian.Uint64(c.Body())); got != from+read {
+			t.Errorf("got message %d, want %d", got, from+read)
 			return
 		}
-		if read++; read%perAck == 0 {
-			c.send(1, amqp.BasicAck{DeliveryTag: uint64(read), Multiple: true})
+		if read++; read%flood.PerAck == 0 {
+			c.Send(1, amqp.BasicAck{DeliveryTag: uint64(read), Multiple: true})
 		}
 	}
 }
@@ -122,10 +123,10 @@ func (c *client) follow(from int, more func(read int) bool) {
 func TestLongStream(t *testing.T) {
 	system.NeedsProc(t)
 	const size, name = 10_000, "long"
-	total := max(int(node.Setting(t, "STREAM_MB", 40))*node.MB/size/perWrite, 2) * perWrite
+	total := max(int(node.Setting(t, "STREAM_MB", 40))*node.MB/size/flood.PerWrite, 2) * flood.PerWrite
 	n := amqpd.Start(t)
 	declareStreams(t, n, name)
-	l := newLoad(name, size, 2)
+	l := flood.NewLoad(name, size, 2)
 	measure := func(phase string, do func()) {
 		p := begin(t, n, phase)
 		do()
@@ -134,72 +135,72 @@ func TestLongStream(t *testing.T) {
 		}
 	}
 	filling := time.Now()
-	measure("fill", func() { dial(t, n.Addr).fill(l, 0, total) })
+	measure("fill", func() { flood.Dial(t, n.Addr).Fill(l, 0, total) })
 	filled := time.Since(filling)
 	startAfterKill(t, n)
 
 	var seeks []time.Duration
 	for i := range 21 {
-		c, at := dial(t, n.Addr), filling.Add(filled*time.Duration(i)/22)
+		c, at := flood.Dial(t, n.Addr), filling.Add(filled*time.Duration(i)/22)
 		began := time.Now()
-		c.readStream(name, amqp.Timestamp(uint64(at.Unix())))
-		c.body()
+		readStream(c, name, amqp.Timestamp(uint64(at.Unix())))
+		c.Body()
 		seeks = append(seeks, time.Since(began))
-		c.nc.Close()
+		c.Conn.Close()
 	}
 	slices.Sort(seeks)
 	t.Logf("from basic.consume at a time to the first message: %v (median), %v (slowest)", seeks[len(seeks)/2], seeks[len(seeks)-1])
 
 	measure("replay", func() {
-		c := dial(t, n.Addr)
-		defer c.nc.Close()
-		c.readStream(name, amqp.LongStr("first"))
-		c.follow(0, func(read int) bool { return read < total })
+		c := flood.Dial(t, n.Addr)
+		defer c.Conn.Close()
+		readStream(c, name, amqp.LongStr("first"))
+		follow(t, c, 0, func(read int) bool { return read < total })
 	})
 	var stopped atomic.Bool
 	rounds := max(total/200, 100)
-	total = followTail(t, n, "alone", newLoad(name, 100, 2), total, rounds)
+	total = followTail(t, n, "alone", flood.NewLoad(name, 100, 2), total, rounds)
 	replayed := make(chan struct{})
 	go func(total int) {
 		defer close(replayed)
 		for !stopped.Load() {
-			c := dial(t, n.Addr)
-			c.readStream(name, amqp.LongStr("first"))
-			c.follow(0, func(read int) bool { return read < total && !stopped.Load() })
-			c.nc.Close()
+			c := flood.Dial(t, n.Addr)
+			readStream(c, name, amqp.LongStr("first"))
+			follow(t, c, 0, func(read int) bool { return read < total && !stopped.Load() })
+			c.Conn.Close()
 		}
 	}(total)
-	followTail(t, n, "beside a replay", newLoad(name, 100, 2), total, rounds)
+	followTail(t, n, "beside a replay", flood.NewLoad(name, 100, 2), total, rounds)
 	stopped.Store(true)
 	<-replayed
 }
 
 // followTail publishes a write of messages every 2 ms, and logs the rate and the latency of a consumer
 // at the end of the stream. It returns the new number of messages.
-func followTail(t *testing.T, n *node.Node, how string, l *load, from, rounds int) int {
-	publisher, consumer := dial(t, n.Addr), dial(t, n.Addr)
-	defer consumer.nc.Close()
-	consumer.readStream(l.queue, amqp.Long(int64(from)))
+func followTail(t *testing.T, n *node.Node, how string, l *flood.Load, from, rounds int) int {
+	publisher, consumer := flood.Dial(t, n.Addr), flood.Dial(t, n.Addr)
+	defer consumer.Conn.Close()
+	readStream(consumer, l.Queue, amqp.Long(int64(from)))
 	began := time.Now()
 	due := func(round int) time.Time { return began.Add(time.Duration(round) * 2 * time.Millisecond) }
 	go func() {
 		for round := range rounds {
-			for i, at := range l.numbers {
-				binary.BigEndian.PutUint64(l.frames[at:], uint64(from+round*perWrite+i))
+			for i, at := range l.Numbers {
+				binary.BigEndian.PutUint64(l.Frames[at:], uint64(from+round*flood.PerWrite+i))
 			}
 			time.Sleep(time.Until(due(round)))
-			publisher.write(l.frames)
+			publisher.Write(l.Frames)
 		}
 	}()
 	var latencies []time.Duration
-	consumer.follow(from, func(read int) bool {
-		if read > 0 && read%perWrite == 0 {
-			latencies = append(latencies, time.Since(due(read/perWrite-1)))
+	follow(t, consumer, from, func(read int) bool {
+		if read > 0 && read%flood.PerWrite == 0 {
+			latencies = append(latencies, time.Since(due(read/flood.PerWrite-1)))
 		}
-		return read < rounds*perWrite
+		return read < rounds*flood.PerWrite
 	})
 	slices.Sort(latencies)
 	t.Logf("a consumer at the end, %s: %.0f messages/s, after %v (median), %v (99%%)", how,
-		float64(rounds*perWrite)/time.Since(began).Seconds(), latencies[len(latencies)/2], latencies[len(latencies)*99/100])
-	return from + rounds*perWrite
+		float64(rounds*flood.PerWrite)/time.Since(began).Seconds(), latencies[len(latencies)/2], latencies[len(latencies)*99/100])
+	return from + rounds*flood.PerWrite
 }

@@ -1,8 +1,6 @@
 package backlog
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,52 +9,21 @@ import (
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/flood"
 	"amqpd/test/node"
 )
 
-// newHeaderLoad returns a load of persistent messages that have one header, with the number that value returns
-// for each message.
-func newHeaderLoad(queue, header string, value func(n int) int64) *load {
-	const size, marker = 16, 0x0102030405060708
-	l := &load{queue: queue, size: size, value: value}
-	properties := &amqp.PropertyList{DeliveryMode: 2, Headers: amqp.Table{{Key: header, Value: amqp.Long(marker)}}}
-	for range perWrite {
-		l.frames = amqp.BasicPublish{RoutingKey: queue}.Append(l.frames, 1)
-		l.frames = amqp.AppendHeaderFrame(l.frames, 1, amqp.AppendHeaderPayload(nil, size, properties))
-		l.values = append(l.values, bytes.LastIndex(l.frames, binary.BigEndian.AppendUint64(nil, marker)))
-		l.numbers = append(l.numbers, len(l.frames)+amqp.FrameOverhead-1)
-		l.frames = amqp.AppendBodyFrames(l.frames, 1, make([]byte, size), 131072)
-	}
-	return l
-}
-
-func (c *client) declareWith(queue string, arguments amqp.Table) {
-	c.send(1, amqp.QueueDeclare{Queue: queue, Durable: true, Arguments: arguments})
-	c.await(amqp.MethodQueueDeclareOk)
-}
-
-// take consumes count messages in any order, and calls got with the number of each.
-func (c *client) take(queue string, count int, got func(n int)) {
-	c.subscribe(queue)
-	for tag := 1; tag <= count; tag++ {
-		got(int(binary.BigEndian.Uint64(c.body())))
-		if tag%perAck == 0 || tag == count {
-			c.send(1, amqp.BasicAck{DeliveryTag: uint64(tag), Multiple: true})
-		}
-	}
-}
-
 func waitingCount(t *testing.T) int {
-	return int(node.Setting(t, "WAITING_COUNT", 5000)) / perWrite * perWrite
+	return int(node.Setting(t, "WAITING_COUNT", 5000)) / flood.PerWrite * flood.PerWrite
 }
 
 // crash kills and restarts a node, and logs how long it takes until it answers about queue.
-func crash(t *testing.T, n *node.Node, queue string) *client {
+func crash(t *testing.T, n *node.Node, queue string) *flood.Client {
 	n.Kill()
 	began := time.Now()
 	n.Restart()
-	c := dial(t, n.Addr)
-	c.ready(queue)
+	c := flood.Dial(t, n.Addr)
+	c.Ready(queue)
 	t.Logf("ready %v after kill -9, with a peak of %d MB", time.Since(began).Round(time.Millisecond), n.Peak()>>20)
 	return c
 }
@@ -65,18 +32,18 @@ func crash(t *testing.T, n *node.Node, queue string) *client {
 func TestWaiting_Delayed(t *testing.T) {
 	count, rate := waitingCount(t), int64(node.Setting(t, "WAITING_RATE", 50_000))
 	n := amqpd.Start(t)
-	c := dial(t, n.Addr)
-	c.declareWith("q", amqp.Table{{Key: "x-delayed-delivery", Value: amqp.Bool(true)}})
+	c := flood.Dial(t, n.Addr)
+	c.DeclareWith("q", amqp.Table{{Key: "x-delayed-delivery", Value: amqp.Bool(true)}})
 	first := time.Now().UnixMilli() + 1000 + int64(count)/250 // leaves time to fill and restart
 	order := rand.New(rand.NewPCG(1, 2)).Perm(count)
 	due := func(i int) int64 { return first + int64(order[i])*1000/rate }
-	c.fill(newHeaderLoad("q", "x-opt-delivery-time", due), 0, count)
+	c.Fill(flood.NewHeaderLoad("q", "x-opt-delivery-time", 16, due), 0, count)
 	c = crash(t, n, "q")
 	if left := time.Until(time.UnixMilli(first)); left < 0 {
 		t.Logf("the first messages were due %v before the consumer came", -left)
 	}
 	late := make([]int32, count)
-	c.take("q", count, func(i int) { late[i] = int32(time.Now().UnixMilli()-due(i)) + 1 })
+	c.Take("q", count, func(i int) { late[i] = int32(time.Now().UnixMilli()-due(i)) + 1 })
 	slices.Sort(late)
 	if late[0] <= 0 {
 		t.Errorf("a message is missing or early: %d ms", late[0]-1)
@@ -87,30 +54,30 @@ func TestWaiting_Delayed(t *testing.T) {
 var deduplicating = amqp.Table{{Key: "x-message-deduplication", Value: amqp.Bool(true)}, {Key: "x-cache-ttl", Value: amqp.Long(3_600_000)}}
 
 // pass sends a load through a queue, and returns the time that this took.
-func pass(t *testing.T, n *node.Node, l *load, count int) time.Duration {
-	publisher, consumer := dial(t, n.Addr), dial(t, n.Addr)
+func pass(t *testing.T, n *node.Node, l *flood.Load, count int) time.Duration {
+	publisher, consumer := flood.Dial(t, n.Addr), flood.Dial(t, n.Addr)
 	began := time.Now()
 	var taking sync.WaitGroup
-	taking.Go(func() { consumer.take(l.queue, count, func(int) {}) })
-	publisher.fill(l, 0, count)
+	taking.Go(func() { consumer.Take(l.Queue, count, func(int) {}) })
+	publisher.Fill(l, 0, count)
 	taking.Wait()
 	took := time.Since(began)
-	consumer.ready(l.queue) // its acknowledgements have arrived
-	publisher.nc.Close()
-	consumer.nc.Close()
+	consumer.Ready(l.Queue) // its acknowledgements have arrived
+	publisher.Conn.Close()
+	consumer.Conn.Close()
 	return took
 }
 
 // The keys of consumed messages survive kill -9.
 func TestWaiting_RememberedKeys(t *testing.T) {
 	count, n := waitingCount(t), amqpd.Start(t)
-	dial(t, n.Addr).declareWith("q", deduplicating)
-	l := newHeaderLoad("q", "x-deduplication-header", func(i int) int64 { return int64(i) })
+	flood.Dial(t, n.Addr).DeclareWith("q", deduplicating)
+	l := flood.NewHeaderLoad("q", "x-deduplication-header", 16, func(i int) int64 { return int64(i) })
 	pass(t, n, l, count)
-	dial(t, n.Addr).fill(l, 0, perWrite) // its confirms follow the sync of those acknowledgements
+	flood.Dial(t, n.Addr).Fill(l, 0, flood.PerWrite) // its confirms follow the sync of those acknowledgements
 	c := crash(t, n, "q")
-	if c.fill(l, 0, count+perWrite); c.ready("q") != perWrite {
-		t.Errorf("%d messages are ready, and %d were new", c.ready("q"), perWrite)
+	if c.Fill(l, 0, count+flood.PerWrite); c.Ready("q") != flood.PerWrite {
+		t.Errorf("%d messages are ready, and %d were new", c.Ready("q"), flood.PerWrite)
 	}
 }
 
@@ -119,7 +86,7 @@ func TestWaiting_RememberedKeys(t *testing.T) {
 func TestWaiting_Rates(t *testing.T) {
 	count, pairs := waitingCount(t), int(node.Setting(t, "RATES_PAIRS", 1))
 	n := amqpd.Start(t)
-	c := dial(t, n.Addr)
+	c := flood.Dial(t, n.Addr)
 	for _, feature := range []struct {
 		header    string
 		arguments amqp.Table
@@ -134,13 +101,13 @@ func TestWaiting_Rates(t *testing.T) {
 			for k := range 2 {
 				side := (k + pair) % 2
 				queue := fmt.Sprint("q", side)
-				c.declareWith(queue, []amqp.Table{nil, feature.arguments}[side])
-				took[side] = pass(t, n, newHeaderLoad(queue, feature.header, func(i int) int64 { return int64(i % feature.values) }), count).Seconds()
-				if left := c.ready(queue); left != 0 {
+				c.DeclareWith(queue, []amqp.Table{nil, feature.arguments}[side])
+				took[side] = pass(t, n, flood.NewHeaderLoad(queue, feature.header, 16, func(i int) int64 { return int64(i % feature.values) }), count).Seconds()
+				if left := c.Ready(queue); left != 0 {
 					t.Errorf("%d messages are left", left)
 				}
-				c.send(1, amqp.QueueDelete{Queue: queue})
-				c.await(amqp.MethodQueueDeleteOk)
+				c.Send(1, amqp.QueueDelete{Queue: queue})
+				c.Await(amqp.MethodQueueDeleteOk)
 			}
 			ratios, rates = append(ratios, took[0]/took[1]), append(rates, float64(count)/took[1])
 		}
