@@ -15,9 +15,7 @@ func (r *queueRef) onlyLooks(how Settlement) bool {
 
 // copyReady returns copies of the count oldest ready messages of a queue, within the limits of GetMessages.
 func (a *Agent) copyReady(q *localQueue, count, maxBody int) (list []Message, err error) {
-	q.mu.Lock()
-	left := q.core.Ready()
-	q.mu.Unlock()
+	left, _ := q.counters()
 	query := BrowseQuery{Queue: q.name, MaxBody: maxBody, Filter: MessageFilter{State: ReadyState}}
 	for size := 0; len(list) < count && size < budget.Fit(getMaxBytes, 16); {
 		query.Limit = count - len(list)
