@@ -6,14 +6,13 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"time"
 	"unsafe"
 )
 
 // keyLimits are the limits for each key of a fair queue. 0 means that there is none.
 type keyLimits struct {
 	maxUnacked int
-	interval   time.Duration // between two deliveries
+	interval   int64 // in ns, between two deliveries
 }
 
 // fairTable has the keys of a fair queue, and decides which one is next. A key is forgotten as soon as it has no lined or held message,

@@ -1,29 +1,27 @@
 package queue
 
-import (
-	"time"
-
-	"amqpd/internal/policy"
-)
+import "amqpd/internal/policy"
 
 // A queue with a delivery rate spreads its deliveries evenly. After a delivery that leaves no room for another, the queue closes its
 // rotation until the next one is due. Meanwhile the queue behaves as if no consumer had room: messages expire and overflow as
 // usual, and Get finds nothing. Nothing of this is logged or replicated, so a new leader begins without a saved burst.
 
+const millisecond = 1_000_000 // ns
+
 // catchUp is how far deliveries may fall behind their schedule and still be made up for. Timers fire late, so without this margin a queue
 // would stay below its rate. It also bounds a burst: that is one message, or the messages of 10 ms if those are more.
-const catchUp = int64(10*time.Millisecond) - 1
+const catchUp = 10*millisecond - 1
 
 // pace is the Unix time in nanoseconds at which the next delivery is due. It is 0 before the first delivery.
 type pace int64
 
-func nanoseconds(ms int64) pace { return pace(ms * int64(time.Millisecond)) }
+func nanoseconds(ms int64) pace { return pace(ms * millisecond) }
 
 // allows reports whether a delivery may be made now.
 func (p pace) allows(now int64) bool { return p <= nanoseconds(now) }
 
 // after returns the pace after a delivery.
-func (p pace) after(now int64, interval time.Duration) pace {
+func (p pace) after(now int64, interval int64) pace {
 	if p == 0 {
 		p = nanoseconds(now)
 	}
@@ -31,18 +29,18 @@ func (p pace) after(now int64, interval time.Duration) pace {
 }
 
 // within returns the pace after the interval has changed, so that a higher rate need not wait for the end of the old interval.
-func (p pace) within(now int64, interval time.Duration) pace {
+func (p pace) within(now int64, interval int64) pace {
 	return min(p, nanoseconds(now)+pace(interval))
 }
 
 // deadline returns the first millisecond that allows a delivery.
 func (p pace) deadline() int64 {
-	return (int64(p) + int64(time.Millisecond) - 1) / int64(time.Millisecond)
+	return (int64(p) + millisecond - 1) / millisecond
 }
 
 // rate is the state of a queue that has a delivery rate.
 type rate struct {
-	interval time.Duration
+	interval int64 // in ns
 	next     pace
 }
 

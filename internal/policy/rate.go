@@ -3,19 +3,18 @@ package policy
 import (
 	"strconv"
 	"strings"
-	"time"
 )
 
 // Rate is a number of deliveries in a unit of time. The zero value means that there is no limit.
 type Rate struct {
-	Count int64
-	Per   time.Duration
+	Count   int64
+	Seconds int64
 }
 
 // maxRateCount is the largest Count. It keeps the interval between two deliveries long enough to be exact in nanoseconds.
 const maxRateCount = 10_000_000
 
-var rateUnits = map[string]time.Duration{"s": time.Second, "m": time.Minute, "h": time.Hour}
+var rateUnits = map[string]int64{"s": 1, "m": 60, "h": 3600}
 
 // ParseRate parses a rate such as "100/s", "30/m" or "5/h".
 func ParseRate(text string) (r Rate, ok bool) {
@@ -36,7 +35,7 @@ func rateOf(v any) (r Rate, ok bool) {
 // String returns the form that ParseRate reads, or "" for no limit.
 func (r Rate) String() string {
 	for name, unit := range rateUnits {
-		if unit == r.Per {
+		if unit == r.Seconds {
 			return strconv.FormatInt(r.Count, 10) + "/" + name
 		}
 	}
@@ -48,13 +47,13 @@ func (r Rate) PerSecond() float64 {
 	if r.Count == 0 {
 		return 0
 	}
-	return float64(r.Count) / r.Per.Seconds()
+	return float64(r.Count) / float64(r.Seconds)
 }
 
-// Interval returns the time between two deliveries, rounded up, or 0 for no limit.
-func (r Rate) Interval() time.Duration {
+// Interval returns the nanoseconds between two deliveries, rounded up, or 0 for no limit.
+func (r Rate) Interval() int64 {
 	if r.Count == 0 {
 		return 0
 	}
-	return (r.Per + time.Duration(r.Count) - 1) / time.Duration(r.Count)
+	return (r.Seconds*1e9 + r.Count - 1) / r.Count
 }

@@ -15,7 +15,7 @@ type Slowing struct {
 
 // Within returns how many messages the rate delivers within a TTL, which is in milliseconds.
 func (s Slowing) Within(ttl int64) int64 {
-	return int64(min(math.Ceil(float64(s.Rate.Count)*float64(ttl)/float64(s.Rate.Per.Milliseconds())), Unknown))
+	return int64(min(math.Ceil(float64(s.Rate.Count)*float64(ttl)/float64(s.Rate.Seconds*1000)), Unknown))
 }
 
 // rates judges the delivery rate of the queue, and that of its keys.
