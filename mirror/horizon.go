@@ -33,6 +33,9 @@ func (l *Leader) Horizon() uint64 { return max(l.horizon, l.core.Delivered()) }
 type Term struct {
 	Epoch uint32 // its last epoch
 	Taken uint64 // no leader up to that epoch has delivered an entry from this sequence number on
+	// Undelivered is a packed seqset.Set of entries below the horizon that no leader up to that epoch has delivered. Unlike
+	// Taken, the set also tells which entries were only overtaken.
+	Undelivered []byte `json:",omitempty"`
 	// CaughtUp holds the mirrors for which Taken is valid. Another may have an entry that an earlier
 	// leader delivered as it was published, and that this leader never got.
 	CaughtUp meta.NodeSet
@@ -40,14 +43,30 @@ type Term struct {
 
 // Term returns the leader's term. The queue must deliver nothing afterwards.
 func (l *Leader) Term() Term {
-	return Term{Epoch: l.placement.Epoch, CaughtUp: l.caughtUp, Taken: max(l.inherited, l.core.Taken())}
+	return Term{
+		Epoch: l.placement.Epoch, CaughtUp: l.caughtUp, Taken: max(l.inherited, l.core.Taken()),
+		Undelivered: l.core.Undelivered(l.Horizon()).Pack(),
+	}
 }
 
 // Inherit makes the leader flag only what was really delivered, and not everything below the horizon.
 // It ignores a term that did not end directly before its own.
 func (l *Leader) Inherit(before Term) {
-	if before.Epoch+1 == l.firstEpoch && before.CaughtUp.Has(l.self) {
+	follows := before.Epoch+1 == l.firstEpoch
+	if follows && before.CaughtUp.Has(l.self) {
 		l.inherited = min(l.inherited, before.Taken)
+		l.core.SetSeen(l.Seen())
+	}
+	if follows && l.core.Suspended() && !l.exact {
+		l.Spare(before.Undelivered)
+	}
+}
+
+// Spare exempts a packed set of entries from the redelivered flag, because no leader has delivered them. The other entries below the
+// inherited horizon get a flag of their own. REQUIRES: this leader has delivered nothing yet.
+func (l *Leader) Spare(undelivered []byte) {
+	if l.core.MarkExactly(l.inherited, undelivered) {
+		l.exact = true
 		l.core.SetSeen(l.Seen())
 	}
 }
@@ -144,6 +163,9 @@ func (l *Leader) Ceiling() uint64 {
 func (l *Leader) Seen() uint64 {
 	if l.stalled {
 		return ^uint64(0)
+	}
+	if l.exact {
+		return 0
 	}
 	return l.inherited
 }

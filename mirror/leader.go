@@ -34,6 +34,8 @@ type Leader struct {
 	// inherited is the horizon taken over from earlier leaders. horizon is the limit for this leader's
 	// deliveries, once all awaited mirrors have acknowledged it.
 	inherited, horizon uint64
+	// exact means that the entries below inherited have the redelivered flag if they need it. See Spare.
+	exact bool
 	firstEpoch         uint32 // the epoch in which this node became the leader
 	held               int64  // when deliveries began to wait for the current horizon; 0 if they are not waiting
 	pace               pace

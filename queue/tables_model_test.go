@@ -282,7 +282,7 @@ func (w *world) publish() {
 	if w.rnd.IntN(4) == 0 {
 		m.Due = w.now + w.rnd.Int64N(200)
 	}
-	if w.s.GroupBy != "" {
+	if w.s.GroupBy != "" || w.s.Fair.By != "" {
 		m.Group = w.rnd.Uint64N(5)
 	}
 	if w.rnd.IntN(3) > 0 {
@@ -524,7 +524,7 @@ func (w *world) deliver(d Delivery) {
 	w.checkDecided(m, w.now)
 	m.delivered = true
 	w.promise(m, w.now-1000)
-	if m.Group != 0 {
+	if m.Group != 0 && w.s.GroupBy != "" {
 		if slices.ContainsFunc(w.held, func(h Delivery) bool { return w.messages[h.Pos-1].Group == m.Group }) {
 			fail("two messages of group %d are held", m.Group)
 		}

@@ -30,9 +30,17 @@ func (q *Queue) Undelivered(below uint64) (set seqset.Set) {
 	return set
 }
 
-// MarkExactly removes the redelivered flag from the messages in undelivered, which an earlier leader's Undelivered has returned, and sets
-// that flag on all other messages below seen. The caller can then pass 0 to SetSeen. REQUIRES: this leader has delivered nothing yet.
-func (q *Queue) MarkExactly(seen uint64, undelivered seqset.Set) {
+// mostUndeliveredWords bounds the memory for unpacking a set. It is enough for 268 million messages.
+const mostUndeliveredWords = 1 << 22
+
+// MarkExactly removes the redelivered flag from the messages in packed, which is the result of an earlier leader's Undelivered, and sets
+// that flag on all other messages below seen. The caller can then pass 0 to SetSeen. MarkExactly changes nothing and returns false
+// if the set is empty or invalid. REQUIRES: this leader has delivered nothing yet.
+func (q *Queue) MarkExactly(seen uint64, packed []byte) bool {
+	undelivered, err := seqset.Unpack(packed, mostUndeliveredWords)
+	if err != nil || len(undelivered) == 0 {
+		return false
+	}
 	end := max(seen, undelivered.Last()+1)
 	var spare slots
 	for i := q.ring.firstMessages(); i < len(q.ring.dir) && q.ring.dir[i].seq(0) < end; i++ {
@@ -52,6 +60,7 @@ func (q *Queue) MarkExactly(seen uint64, undelivered seqset.Set) {
 			c.slots[lowest(set)&slotMask].flags ^= flagRedelivered
 		}
 	}
+	return true
 }
 
 // flaggedIn returns the slots in set whose entries have the redelivered flag.

@@ -49,6 +49,7 @@ var sinceRelease = map[string]decision{
 	"MirrorQueues":           {heldBy: "FeatureClassicReplicas"},
 
 	"FeatureTurns": {heldBy: "FeatureTurns"},
+	"last-terms":   {harmless: "the service stores nothing, and is not called until the upgrade is final"},
 
 	"FeatureBin":    {heldBy: "FeatureBin"},
 	"bin-list":      {harmless: "the service stores nothing"},

@@ -63,6 +63,7 @@ type Broker struct {
 	entrance    entrance
 	holds       holds
 	loadLocks   loadLocks
+	undelivered undeliveredRecords
 
 	// Back-pressure and replies for clients.
 	alarms       alarms
@@ -406,6 +407,7 @@ func (b *Broker) Stop(ctx context.Context) error {
 	b.workers.removals.Stop()
 	b.peers.forwarders.stop() // after everything that publishes
 	b.requeueHeld()
+	b.handOnUndelivered(ctx)
 	b.stats.ages.Close(b.clock())
 	b.mirrors.stop()
 	b.taps.writers.work.Wait()

@@ -270,6 +270,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceMessage, repairTimeout, b.mirrors.message)
 	peer.Answer(b.node, serviceSurplus, repairTimeout, b.mirrors.surplus)
 	peer.Answer(b.node, serviceTakeover, takeoverTimeout, b.answerTakeover)
+	peer.Answer(b.node, serviceLastTerms, takeoverTimeout, b.takeLastTerms)
 	peer.Answer(b.node, serviceUnroutable, unroutableTimeout, b.localUnroutable)
 	peer.Answer(b.node, serviceUnmatched, unmatchedTimeout, b.localUnmatched)
 	peer.Answer(b.node, serviceQueueClients, queueClientsTimeout, b.QueueClients)

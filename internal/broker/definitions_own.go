@@ -89,6 +89,8 @@ func (b *Broker) loadLocalDefinitions(into *meta.State) error {
 			return nil
 		case strings.HasPrefix(key, mirror.DefinitionPrefix):
 			return b.mirrors.loadNumber(key, value)
+		case b.undelivered.load(key, value):
+			return nil
 		}
 		return into.Load(key, value)
 	}

@@ -100,6 +100,7 @@ func (b *Broker) startAll() {
 	for v := range b.state.View().Vhosts() {
 		b.startVhost(t, v.Name, progress)
 	}
+	b.dropUndelivered()
 	undefined.ClaimStreams(b.streams.set.Load())
 	b.streams.set.Load().RecoveryDone()
 	b.store.RecoveryDone()
@@ -149,6 +150,7 @@ func (b *Broker) startVhost(t *batch, name string, p *recoveryProgress) {
 				q.placed(t, at)
 				q.awaitEarlierConsumers()
 			}
+			q.spareUndelivered()
 		} else {
 			b.mirrors.recoverReplica(r, p)
 		}

@@ -56,7 +56,7 @@ type queueRef struct {
 	hadReplicas atomic.Bool                 // replicated has been true since this node started
 	consumed    atomic.Bool                 // it has had a consumer; see queue_autodelete.go
 	renewed     atomic.Bool                 // a declare has cleared consumed, which a node that was away may have missed
-	lastTerm    atomic.Pointer[mirror.Term] // this node's last term as its leader, or nil
+	lastTerm    atomic.Pointer[mirror.Term] // the last term of this node, or of a node that has stopped, as its leader; or nil
 	place       atomic.Pointer[place]       // nil on a single node
 	forwarder   atomic.Pointer[forwarder]   // forwarder that holds unacknowledged publishes to it, or nil; see forward_reroute.go
 	rerouting   atomic.Pointer[rerouting]   // set while that forwarder passes them on

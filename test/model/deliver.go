@@ -41,7 +41,7 @@ func (s *state) give(l, n uint8) {
 	}
 	deposed := bounds.strict && !without.lease && !s.leased(l)
 	first := bounds.strict && (d.refused == 0 || bounds.alwaysFirst) // the new leader may have been faster
-	if marked := n < d.flagged || (s.marked|d.gave)>>n&1 != 0 || deposed; !marked {
+	if marked := (d.doubted()|s.marked|d.gave)>>n&1 != 0 || deposed; !marked {
 		if has(s.fresh, v) || first && has(s.delivered, v) {
 			s.again = 1
 		}

@@ -35,6 +35,7 @@ var safeBounds = []struct {
 	{"-min 2 -values 1 -deliveries 2 -fences 1 -repeats 1 -epochs 2", false},
 	{"-min 2 -terms -values 1 -deliveries 2 -transfers 2 -numbers 1 -strict", false},
 	{"-min 2 -terms -values 1 -deliveries 2 -transfers 1 -numbers 1 -epochs 2 -strict", true},
+	{"-min 2 -terms -values 2 -deliveries 2 -transfers 1 -numbers 2", true},
 	{"-min 2 -terms -values 1 -deliveries 2 -transfers 1 -fences 1 -crashes 1 -numbers 1", false},
 	// A leader that is fenced while it is running and has a lease.
 	{"-min 2 -refusals 1 -values 1 -deliveries 2 -numbers 1 -epochs 2 -strict", true},

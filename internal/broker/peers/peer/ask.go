@@ -133,6 +133,11 @@ func Answer[Q, A any](n *Node, service string, timeout time.Duration, answer fun
 	})
 }
 
+// TellAll sends a request to all other nodes at once, and waits for them. Unlike Ask it works after EndWaits, until ctx is done.
+func TellAll[Q any](ctx context.Context, n *Node, service string, timeout time.Duration, news Q) {
+	askEach(n, func(node string) (struct{}, error) { return ask[struct{}](ctx, n, node, service, timeout, news) })
+}
+
 // AskAll asks all other nodes at once, and returns their answers by node name. missing names the nodes that are
 // down or did not answer.
 func AskAll[A, Q any](n *Node, service string, timeout time.Duration, question Q) (answers map[string]A, missing []string) {

@@ -1,0 +1,187 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"amqpd/internal/plumbing/testseed"
+	"amqpd/internal/policy"
+	"amqpd/store"
+)
+
+// modelKey is one key in the simple model of a fair queue.
+type modelKey struct {
+	queued   []store.Pos // oldest first
+	held     int
+	since    int   // the step of its last delivery, or of its first message
+	notUntil int64 // its rate allows no delivery before this time
+}
+
+// turnsRun drives a fair queue with random clients, and compares each delivery with the model.
+type turnsRun struct {
+	*rig
+	random    *rand.Rand
+	limits    policy.Fair
+	keys      map[uint64]*modelKey
+	keyOf     map[store.Pos]uint64
+	held      []Delivery
+	consumers []*Consumer
+	step      int
+}
+
+// mayDeliver applies the limits of a key.
+func (r *turnsRun) mayDeliver(k *modelKey) bool {
+	belowLimit := r.limits.MaxUnacked == 0 || int64(k.held) < r.limits.MaxUnacked
+	return len(k.queued) > 0 && belowLimit && r.now >= k.notUntil
+}
+
+// next returns the key whose turn it is, or nil.
+func (r *turnsRun) next() (best *modelKey) {
+	for _, k := range r.keys {
+		if r.mayDeliver(k) && (best == nil || cmp.Or(cmp.Compare(k.held, best.held), cmp.Compare(k.since, best.since)) < 0) {
+			best = k
+		}
+	}
+	return best
+}
+
+func (r *turnsRun) publish(key uint64) {
+	k := r.keys[key]
+	if k == nil || (len(k.queued)+k.held == 0 && r.now >= k.notUntil) {
+		r.step++
+		k = &modelKey{since: r.step}
+		r.keys[key] = k
+	}
+	pos := store.Pos(len(r.keyOf) + 1)
+	r.keyOf[pos] = key
+	k.queued = append(k.queued, pos)
+	r.Offer(r.now, &Message{Pos: pos, Group: key, TTL: -1, Persistent: true}, &r.fx)
+}
+
+func (r *turnsRun) settle() {
+	if len(r.held) == 0 {
+		return
+	}
+	i := r.random.IntN(len(r.held))
+	d := r.held[i]
+	r.held = slices.Delete(r.held, i, i+1)
+	k := r.keys[r.keyOf[d.Pos]]
+	k.held--
+	how := []Settlement{Ack, Ack, Discard, Requeue}[r.random.IntN(4)]
+	if how == Requeue {
+		k.queued = append(k.queued, d.Pos)
+		slices.Sort(k.queued)
+	}
+	r.Settle(r.now, d.Consumer, appendSeq(nil, d.Seq), how, &r.fx)
+}
+
+func (r *turnsRun) get() {
+	d, found := r.Get(r.now, false, &r.fx)
+	if found {
+		r.fx.Deliver = append(r.fx.Deliver, d)
+	} else if r.next() != nil {
+		r.t.Fatalf("basic.get finds nothing, although %+v may deliver", r.next())
+	}
+}
+
+// compare checks the deliveries of the last operation, and that no consumer is left waiting for a key that may deliver.
+func (r *turnsRun) compare() {
+	r.pass(0)
+	for _, d := range r.fx.Deliver {
+		k := r.next()
+		if k == nil || k.queued[0] != d.Pos {
+			r.t.Fatalf("message %d of key %d is delivered, but the turn is that of %+v", d.Pos, r.keyOf[d.Pos], k)
+		}
+		r.step++
+		k.queued, k.since = k.queued[1:], r.step
+		k.held++
+		k.notUntil = r.now + r.limits.MaxRate.Interval()/millisecond
+		r.held = append(r.held, d)
+	}
+	r.fx.Reset()
+	if r.next() != nil && slices.ContainsFunc(r.consumers, (*Consumer).HasRoom) {
+		r.t.Fatalf("a consumer has room, and %+v may deliver", r.next())
+	}
+}
+
+func TestFair_AgainstAModel(t *testing.T) {
+	first := testseed.Value()
+	for seed := first; seed < first+200; seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { runTurns(t, seed) })
+	}
+}
+
+func runTurns(t *testing.T, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	r := &turnsRun{random: random, keys: map[uint64]*modelKey{}, keyOf: map[store.Pos]uint64{}}
+	r.limits = policy.Fair{By: "key", MaxUnacked: random.Int64N(4)}
+	if random.IntN(3) == 0 {
+		r.limits.MaxRate = policy.Rate{Count: 10, Seconds: 1}
+	}
+	kind, keys := policy.Kind(random.IntN(2)), 1+random.Uint64N(40)
+	r.rig = newRig(t, func(s *policy.Settings) {
+		*s = policy.NewSettings(kind)
+		s.Fair = r.limits
+	})
+	for range 500 {
+		switch op := random.IntN(20); {
+		case op < 8:
+			r.publish(1 + random.Uint64N(1+random.Uint64N(keys))) // the low keys are the busy ones
+		case op < 15:
+			r.settle()
+		case op < 17:
+			r.get()
+		case op < 19:
+			r.pass(50 * random.Int64N(3)) // in steps at which no delivery is late, and so none is made up for
+		case len(r.consumers) < 4:
+			c := &Consumer{Prefetch: 1 + random.IntN(4)}
+			r.consumers = append(r.consumers, c)
+			err := r.Subscribe(r.now, c, &r.fx)
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.compare()
+	}
+}
+
+// TestTables_KeepTheirRulesWithTurns is TestTables_KeepTheirRules for a queue whose rate and turns a policy keeps changing.
+// Verify checks the keys against the messages after each step.
+func TestTables_KeepTheirRulesWithTurns(t *testing.T) {
+	first := testseed.Value()
+	for seed := first; seed < first+uint64(*tableSeeds/4); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			w := newWorld(seed)
+			w.stepped = seed%3 == 0
+			if w.stepped {
+				setBudget(t, 2, 100)
+			}
+			w.s.GroupBy, w.s.MaxPriority, w.s.TwoPriorities = "", 0, false
+			w.drawTurns()
+			w.afterStep = func() {
+				if w.rnd.IntN(100) == 0 {
+					w.drawTurns()
+					w.q.Configure(w.now, w.s, &w.fx)
+					w.perform()
+				}
+			}
+			err := w.run()
+			if err != nil {
+				t.Fatalf("%+v: %v\nlast steps: %q", w.s, err, w.steps[max(len(w.steps)-25, 0):])
+			}
+		})
+	}
+}
+
+// drawTurns chooses the settings of the rate and of the turns.
+func (w *world) drawTurns() {
+	rates := []policy.Rate{{}, {}, {Count: 50, Seconds: 1}, {Count: 500, Seconds: 1}}
+	w.s.DeliveryRate, w.s.Fair = rates[w.rnd.IntN(4)], policy.Fair{}
+	if w.rnd.IntN(4) > 0 {
+		w.s.Fair = policy.Fair{By: "key", MaxUnacked: w.rnd.Int64N(3), MaxRate: rates[w.rnd.IntN(4)]}
+	}
+	w.note("rate %v, turns %+v", w.s.DeliveryRate, w.s.Fair)
+}
