@@ -30,6 +30,11 @@ func held(q *queue.Queue, seq uint64) bool {
 	return any(q).(interface{ SimHeld(seq uint64) bool }).SimHeld(seq)
 }
 
+// isGrouped reports whether a queue has ordered groups.
+func isGrouped(q *queue.Queue) bool {
+	return any(q).(interface{ SimGrouped() bool }).SimGrouped()
+}
+
 func entry(q *queue.Queue, seq uint64) store.Entry {
 	return q.AppendEntries(nil, seq/64, 1<<(seq%64))[0]
 }

@@ -175,7 +175,7 @@ func (a *Auditor) Delivers(m *mirror.Leader, d *queue.Delivery, fx *queue.Effect
 	if e.Seq >= t.first && e.Flags&store.FlagRedelivered != 0 {
 		t.checkRepeat(e)
 	}
-	if e.Group != 0 {
+	if e.Group != 0 && isGrouped(t.core) {
 		t.checkGroup(e)
 	}
 }

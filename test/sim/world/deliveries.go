@@ -94,7 +94,7 @@ func (t *traffic) precedes(a, b *message) bool {
 	switch {
 	case a.confirmed == 0, a.mayBeLost, !t.undisturbed(since, w.now()), w.cameAfter(losesDisk, a.sent):
 		return false
-	case t.mayRemove != nil && t.mayRemove(a):
+	case t.mayRemove != nil && t.mayRemove(a), t.keyed && fairKey(a) != fairKey(b):
 		return false
 	case t.priority(a) != t.priority(b):
 		return t.priority(a) > t.priority(b) && a.confirmed < max(b.sent, t.opened)

@@ -43,6 +43,7 @@ type flow struct {
 	clustered  bool // it makes no sense on a single node
 
 	fifo      bool // it has one consumer, and only a higher priority overtakes
+	keyed     bool // with fifo: a message with another fairKey may overtake too
 	groups    int  // the number of its message groups
 	moves     bool // its messages change queues
 	onward    bool // to NAME.out, which is declared for it
@@ -237,6 +238,9 @@ var flows = []flow{
 		headers: numbered("group", 2), start: inShifts, rules: flagged,
 		groups: 2,
 	},
+	{name: "rated", start: rated, rules: flagged, varies: anyType | anyRoute},
+	{name: "fair", headers: fairHeader, start: takingTurns, rules: flagged, fifo: true, keyed: true, varies: anyType | anyRoute | anyClient},
+	{name: "limited-keys", headers: fairHeader, start: limitingKeys, rules: flagged, varies: anyReplicated | anyRoute},
 	{name: "selected", headers: numbered("half", 2), start: selecting, rules: flagged, varies: anyType | anyUse},
 	{
 		name: "deduplicated", arguments: object{"x-message-deduplication": true, "x-cache-ttl": hour}, headers: numbered("x-deduplication-header", 1<<30),
