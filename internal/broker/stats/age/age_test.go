@@ -82,7 +82,7 @@ func TestBacklogOfADay(t *testing.T) {
 		}
 	}
 	for at := int64(0); at < day; at += step {
-		r.want(t, at, resolution)
+		r.want(t, at, 500)
 		r.take(day, queue.Ack)
 	}
 	r.Round(start + day)
@@ -141,5 +141,34 @@ func TestLags(t *testing.T) {
 	h := l.History(1, "stuck", start+2*lagPeriod)
 	if len(h) < 100 || len(h) > 125 || h[0].Messages >= h[len(h)-1].Messages {
 		t.Errorf("history: %v", h)
+	}
+}
+
+// Bursts arrive at uneven intervals for a minute. Each message's arrival is known to a share of its age, however young it is.
+func TestArrival_IsExactInProportionToAge(t *testing.T) {
+	r := newReplica(policy.NewSettings(policy.Classic), nil)
+	var arrivals []int64
+	for at, i := int64(0), int64(0); at < 60_000; at, i = at+1+i*i%23, i+1 {
+		for range 1 + i%3 {
+			r.publish(at, 0)
+			arrivals = append(arrivals, start+at)
+		}
+	}
+	now := arrivals[len(arrivals)-1]
+	for i, want := range arrivals {
+		if got := r.Arrival(&r.h, 1, uint64(i+1)); max(got-want, want-got) > 1+(now-want)/10 {
+			t.Fatalf("a message of %d ms ago counts as %d ms old", now-want, now-got)
+		}
+	}
+	if line := decode(r.h.record.line.encode(r.q)); len(line) == 0 || len(line) > encodedSpans || line.end() != r.q.NextSeq() {
+		t.Errorf("the encoded timeline is %v", line)
+	}
+}
+
+// BenchmarkNote measures the worst case: a backlog whose messages each arrive in another millisecond.
+func BenchmarkNote(b *testing.B) {
+	r := newReplica(policy.NewSettings(policy.Classic), nil)
+	for at := int64(0); b.Loop(); at++ {
+		r.publish(at, 0)
 	}
 }

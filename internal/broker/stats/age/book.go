@@ -128,7 +128,7 @@ func (b *Book) Arrival(h *Handle, id, seq uint64) int64 {
 func (b *Book) Answer(ids []uint64) map[uint64][]byte {
 	lines := map[uint64][]byte{}
 	for _, id := range ids {
-		b.host.WithReplica(id, func(*Handle, *queue.Queue) { lines[id] = b.recordOf(id).line.encode() })
+		b.host.WithReplica(id, func(_ *Handle, q *queue.Queue) { lines[id] = b.recordOf(id).line.encode(q) })
 	}
 	return lines
 }

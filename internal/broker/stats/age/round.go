@@ -107,7 +107,7 @@ func (b *Book) askLeaders(backlogs map[uint64]*record, now int64) {
 			}
 			b.host.WithReplica(id, func(*Handle, *queue.Queue) {
 				r.line.adopt(decode(lines[id]))
-				r.line.thin(now)
+				r.line.thin(now, thinnedSpans)
 			})
 		}
 	}
@@ -122,7 +122,7 @@ func (b *Book) save(backlogs map[uint64]*record, changes []kv.Pair) {
 		b.host.WithReplica(id, func(_ *Handle, q *queue.Queue) {
 			if q.Stats().Persistent > 0 {
 				r.saved = true
-				changes = append(changes, kv.Pair{Key: keyOf(id), Value: r.line.encode()})
+				changes = append(changes, kv.Pair{Key: keyOf(id), Value: r.line.encode(q)})
 			}
 		})
 	}

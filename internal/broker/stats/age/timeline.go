@@ -1,8 +1,8 @@
 package age
 
 import (
+	"cmp"
 	"encoding/binary"
-	"math"
 	"slices"
 	"sort"
 
@@ -10,8 +10,16 @@ import (
 )
 
 const (
-	maxSpans   = 64
-	resolution = 500 // ms within which arrivals always share a span
+	// A timeline gets a span for each millisecond with arrivals, because a message often waits for only a few. When it has maxSpans,
+	// it is thinned to thinnedSpans, so that the cost of thinning is shared by many arrivals.
+	maxSpans     = 128
+	thinnedSpans = 96
+	// encodedSpans is the most that the file has, and that another node accepts.
+	encodedSpans = 63
+
+	youngest = 10 // ms; thinning treats a span as at least this old
+	// encodedYoungest is added to the ages when a timeline is thinned to encodedSpans, because those spans are used only later.
+	encodedYoungest = 500
 )
 
 // span says that the messages numbered First to Last arrived between From and To.
@@ -49,14 +57,11 @@ func (t *timeline) extend(next uint64, at int64) {
 	if next <= t.end() {
 		return
 	}
-	s := span{t.end(), next - 1, at, at}
-	if n := len(*t); n > 0 {
-		if both := (*t)[n-1].join(s); both.To-both.From < resolution {
-			(*t)[n-1] = both
-			return
-		}
+	if n := len(*t); n > 0 && (*t)[n-1].From == at && (*t)[n-1].To == at {
+		(*t)[n-1].Last = next - 1
+		return
 	}
-	*t = append(*t, s)
+	*t = append(*t, span{t.end(), next - 1, at, at})
 }
 
 // cut forgets the numbers from next on, which the queue will use again.
@@ -81,19 +86,20 @@ func (t *timeline) update(q *queue.Queue, now int64, moved []queue.Renumbered) {
 	if t.end() > q.NextSeq() {
 		t.cut(q.NextSeq())
 	}
-	before := len(*t)
+	before, room := len(*t), min(cap(*t), maxSpans)
 	for _, m := range moved {
 		t.extend(m.New, now)
 		t.extend(m.New+1, t.arrival(m.Old, now))
 		if added := (*t)[before:]; len(added) > maxSpans { // the earlier spans are still needed for lookups
-			added.thin(now)
+			added.thin(now, thinnedSpans)
 			*t = (*t)[:before+len(added)]
 		}
 	}
 	t.extend(q.NextSeq(), now)
-	if len(*t) > before {
+	if len(*t) > before && len(*t) >= room {
 		t.prune(q)
-		t.thin(now)
+		t.thin(now, thinnedSpans)
+		*t = slices.Grow(*t, len(*t)/4+2) // so that the next arrivals need no pruning
 	}
 }
 
@@ -109,18 +115,19 @@ func (t *timeline) prune(q *queue.Queue) {
 	}
 }
 
-// thin joins neighbours until there are fewer than maxSpans, choosing those whose period is shortest for their age.
-func (t *timeline) thin(now int64) {
-	for len(*t) >= maxSpans {
-		list, best, least := *t, 0, math.Inf(1)
-		for i := range len(list) - 1 {
-			both := list[i].join(list[i+1])
-			if loss := float64(both.To-both.From) / float64(max(now-both.To, resolution)); loss < least {
-				best, least = i, loss
+// thin joins neighbours until at most the given number of spans is left, beginning with those whose period is shortest for their age.
+func (t *timeline) thin(now int64, most int) {
+	for share := 1.0 / 64; len(*t) > most; share *= 1.25 {
+		kept := (*t)[:1]
+		for _, s := range (*t)[1:] {
+			last := &kept[len(kept)-1]
+			if both := last.join(s); float64(both.To-both.From) <= share*float64(max(now-both.To, youngest)) {
+				*last = both
+			} else {
+				kept = append(kept, s)
 			}
 		}
-		list[best] = list[best].join(list[best+1])
-		*t = slices.Delete(list, best+1, best+2)
+		*t = kept
 	}
 }
 
@@ -157,8 +164,13 @@ func (t *timeline) adopt(leader timeline) {
 	*t = leader
 }
 
-// encode returns four varints for each span, each the difference from the number or time before it.
-func (t timeline) encode() (b []byte) {
+// encode returns four varints for each span, each the difference from the number or time before it. q is the timeline's replica.
+func (t timeline) encode(q *queue.Queue) (b []byte) {
+	t = slices.Clone(t)
+	t.prune(q)
+	if len(t) > encodedSpans {
+		t.thin(slices.MaxFunc(t, func(x, y span) int { return cmp.Compare(x.To, y.To) }).To+encodedYoungest, encodedSpans)
+	}
 	var last span
 	for _, s := range t {
 		for _, n := range [...]int64{int64(s.First - last.Last), int64(s.Last - s.First), s.From - last.To, s.To - s.From} {
@@ -183,7 +195,7 @@ func decode(b []byte) (t timeline) {
 		}
 		s.First, s.From = s.Last+uint64(d[0]), s.To+d[2]
 		s.Last, s.To = s.First+uint64(d[1]), s.From+d[3]
-		if s.First < t.end() || s.Last < s.First || len(t) == maxSpans {
+		if s.First < t.end() || s.Last < s.First || len(t) > encodedSpans {
 			return nil
 		}
 		t = append(t, s)
