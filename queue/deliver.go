@@ -90,7 +90,10 @@ func (q *Queue) delivered(now int64, c *Consumer) {
 func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bool, fx *Effects) {
 	e := &c.slots[slot&slotMask]
 	d.Seq, d.Pos, d.Size, d.Count = c.seq(slot), e.pos, e.size, e.deliveries
-	d.Redelivered, d.Acquired = q.mayBeSeen(e, d.Seq), 0
+	d.Redelivered, d.Acquired, d.Due = q.mayBeSeen(e, d.Seq), 0, 0
+	if q.tables != nil {
+		d.Due = q.Due(d.Seq)
+	}
 	if d.Redelivered {
 		d.Acquired = q.Acquired(d.Seq, e.deliveries)
 		q.counts.Redelivered++
@@ -150,7 +153,7 @@ func (q *Queue) noteDelivered(seq uint64, fx *Effects) {
 // acknowledges, and in that case it is logged as already delivered.
 func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	d := grow(&fx.Deliver)
-	d.Consumer, d.Seq, d.Pos, d.Size = c, 0, m.Pos, m.Size
+	d.Consumer, d.Seq, d.Pos, d.Size, d.Due = c, 0, m.Pos, m.Size, 0
 	d.Count, d.Redelivered, d.Stays, d.Acquired = m.Deliveries, m.Redelivered, false, 0
 	q.endTurn(normalLevel)
 	if c.NoAck {

@@ -36,6 +36,7 @@ type Delivery struct {
 	Seq         uint64    // used to settle the delivery; 0 if the message never became an entry
 	CopyOf      uint64    // only for a browser: the message's sequence number
 	Pos         store.Pos // position in the message store
+	Due         int64     // see Queue.Due
 	Size        uint32    // body size in bytes
 	Acquired    uint32    // see Queue.Acquired
 	Count       uint16    // earlier deliveries, for x-delivery-count (amqp-behaviour §5.5)

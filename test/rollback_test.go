@@ -42,6 +42,7 @@ type decision struct {
 }
 
 var sinceRelease = map[string]decision{
+	"fair-keys":       {harmless: "the service only reads, and is asked only about a fair queue, which the release cannot lead"},
 	"held":            {harmless: "the service stores nothing, and the release hides and ignores the records of restores"},
 	"FeatureAfter090": {harmless: "it is only announced"},
 

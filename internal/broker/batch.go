@@ -110,6 +110,7 @@ type batch struct {
 	puts       store.Puts     // storeChain
 	behind     []*consumer    // deliverMore
 	written    []store.Range  // performDeliveries: written messages that need no ack
+	passed     int            // messages that have passed through the locked queue, and that samplePassed has yet to count
 	holders    []queue.Held   // localQueue.settle
 	confirming []*channel     // queueConfirms: channels with new outcomes
 	scratch    *streamScratch // nil until the batch meets a stream

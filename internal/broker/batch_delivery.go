@@ -111,6 +111,7 @@ func (t *batch) deliverAll(q *localQueue) {
 
 // performDeliveries writes the deliveries in the effects. REQUIRES q.mu.
 func (t *batch) performDeliveries(q *localQueue) {
+	q.sampleDeliveries(t.now, t.fx.Deliver)
 	if q.leader != nil && len(t.fx.Deliver) > 0 && t.b.node.Isolated() {
 		for i := range t.fx.Deliver {
 			t.fx.Deliver[i].Redelivered = true
@@ -189,6 +190,7 @@ func (t *batch) writeCopy(q *localQueue, c *consumer, seq uint64) {
 // acknowledgement, without storing it. REQUIRES q.mu.
 func (t *batch) passThrough(q *localQueue, c *consumer, m *batchMessage) {
 	c.chosen--
+	t.passed++
 	out := &t.delivery
 	out.Envelope, out.Header, out.Body, out.Redelivered, out.Failures = m.env, m.header, m.body, false, 0
 	t.write(q, c, 0)

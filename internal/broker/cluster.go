@@ -283,6 +283,7 @@ func (b *Broker) serveNodes() {
 	peer.Answer(b.node, serviceEndProducer, endProducerTimeout, b.endProducer)
 	peer.Answer(b.node, serviceStreamReplica, streamReplicaTimeout, b.ownReplica)
 	peer.Answer(b.node, serviceAges, time.Second, b.stats.ages.Answer)
+	peer.Answer(b.node, serviceFairKeys, fairKeysTimeout, b.localLargestKeys)
 	b.runner.Serve()
 	peer.Answer(b.node, serviceClosed, closeAskTimeout, b.entrance.unfinished)
 	peer.Answer(b.node, serviceHeld, closeAskTimeout, b.holds.unfinished)

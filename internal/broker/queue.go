@@ -177,10 +177,12 @@ type localQueue struct {
 
 	receipts *mirror.Receipts // guarded by mu: the forwarded messages that it has accepted, or nil
 
-	appliedPolicies appliedPolicies  // guarded by mu
-	usage           clientrate.Usage // guarded by mu
-	arrivals        age.Handle       // guarded by mu
-	peaks           Peaks            // guarded by mu
+	appliedPolicies appliedPolicies    // guarded by mu
+	usage           clientrate.Usage   // guarded by mu
+	arrivals        age.Handle         // guarded by mu
+	waits           *waitSamplers      // guarded by mu: nil unless it has delivered in the last minutes
+	keyNames        map[uint64]KeyName // guarded by mu, and replaced as a whole: see largestKeys
+	peaks           Peaks              // guarded by mu
 
 	change      changed.Mark[*localQueue]
 	reported    *QueueCounts     // guarded by mu: counts already added to the totals, or nil
@@ -301,6 +303,7 @@ func (q *localQueue) enqueueChain(t *batch, first int32) {
 		}
 	}
 	q.publishing = false
+	q.samplePassed(t)
 }
 
 // publishOne enqueues m, or passes it straight to a waiting consumer. REQUIRES mu.
@@ -409,6 +412,9 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 	}
 	q.countFinished(t.now, held)
 	q.noteSettlement(t, held, how)
+	if how == queue.Ack && q.led == nil {
+		q.sampleAcks(t.now, held)
+	}
 	if how.Requeues() && len(held) > 0 {
 		q.noteReturn(t, held[0].Ranges, false)
 	}
@@ -481,6 +487,9 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 			remaining = q.unroutedLetters()
 		}
 		done = found(d, remaining)
+		if done {
+			q.sampleDeliveries(t.now, []queue.Delivery{d})
+		}
 		if done && d.Stays {
 			q.core.Remove([]store.Range{{From: d.Seq, To: d.Seq}}, &t.fx)
 		}

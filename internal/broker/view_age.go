@@ -84,7 +84,9 @@ func (b *Broker) openAges(stopped time.Time) {
 }
 
 // watchAges is the goroutine that saves arrival times and samples the lag of streams that have changed.
+// It also lets the waiting times of idle queues expire.
 func (b *Broker) watchAges() {
+	expiry := waitsExpiry{queues: map[uint64]bool{}}
 	for cursor, due := uint64(0), time.After(age.Interval); ; due = tick.Next(age.Interval) {
 		select {
 		case <-b.life.done:
@@ -94,6 +96,7 @@ func (b *Broker) watchAges() {
 		b.stats.ages.Round(b.clock())
 		var changed []*localQueue
 		changed, cursor = b.stats.changes.Since(cursor, nil)
+		expiry.round(b, changed)
 		until := time.Now().Add(age.Interval / 10)
 		for _, q := range changed {
 			if q.led != nil {

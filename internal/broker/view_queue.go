@@ -118,7 +118,8 @@ type QueueState struct {
 	ByPriority               map[uint8]int `json:",omitempty"`
 	NextDelayed, LastDelayed int64         `json:",omitempty"`
 
-	Groups int `json:",omitempty"` // message groups that have messages
+	Groups   int `json:",omitempty"` // message groups that have messages
+	FairKeys int `json:",omitempty"` // see queue.Stats
 	// UndecidedAge is the age of the oldest prepared message that has no decision yet, or 0 if there is none.
 	UndecidedAge time.Duration `json:",omitempty"`
 
@@ -130,6 +131,7 @@ type QueueState struct {
 	ReadError string `json:",omitempty"` // why the queue waits for the disk, if reads fail
 
 	Oldest        Oldest `json:"-"`
+	Waits         Waits  `json:"-"`
 	SlowConsumers int    `json:"-"` // consumers that are hung, or far slower than the fastest
 	SlowestGroup  string `json:"-"` // the group of Oldest.Unread
 	// Unless something is settled first, all clients that hold messages are overdue from StuckAt, and one delivery is
@@ -295,7 +297,9 @@ func (q *localQueue) view(v *QueueView) {
 	q.viewExpiries(&v.QueueState)
 	v.IgnoredPrefetch = q.ignoredPrefetch()
 	v.Turns = q.turnSigns()
+	v.Waits = q.viewWaits(now)
 	s := q.core.Stats()
+	v.FairKeys = s.FairKeys
 	if v.Groups = s.Groups; s.Prepared > 0 {
 		v.UndecidedAge = time.Duration(max(now-s.OldestUndecided, 1)) * time.Millisecond
 	}
