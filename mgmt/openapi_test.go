@@ -146,6 +146,11 @@ func TestOpenAPI_ResourcesAreAsDescribed(t *testing.T) {
 		if r.set != nil { // a report cannot be set
 			ask(r.set[0], jsonOf(sent).JSON())
 		}
+		if r.name == "Queue" { // some fields need a policy, or a message that has been acknowledged
+			ask("PUT /api/operator-policies/{vhost}/turns", `{"pattern":"^q$","definition":{"fair-by":"tenant","max-delivery-rate":"5/s"}}`)
+			ask("POST /api/exchanges/{vhost}/amq.default/publish", publishToQ)
+			ask("POST /api/queues/{vhost}/{queue}/get", `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`)
+		}
 		text := bytes.Trim(ask(slices.Concat(r.get, r.list)[0], ""), "[]") // a list has one item
 		var got map[string]any
 		if err := json.Unmarshal(text, &got); err != nil {

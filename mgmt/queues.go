@@ -36,19 +36,20 @@ type queueContext struct {
 	windows timeseries.Windows
 	heads   *nodes.Heads
 
-	publishers map[uint64]int       // see publisherCount
-	clients    func() *queueClients // nil in a list
-	findings   func(*queueRow) value
-	ignored    func(*meta.Queue) value // see call.ignoredPolicy
-	generation int
-	lastKnown  bool // the request asks for that field
+	publishers  map[uint64]int       // see publisherCount
+	clients     func() *queueClients // nil in a list
+	findings    func(*queueRow) value
+	ignored     func(*meta.Queue) value // see call.ignoredPolicy
+	largestKeys func(*meta.Queue) value
+	generation  int
+	lastKnown   bool // the request asks for that field
 }
 
 func (c *call) queueContext(w timeseries.Windows, want nodes.Want) *queueContext {
 	all := c.all(want)
 	return &queueContext{
 		all: all, sampler: c.s.sampler, windows: w, heads: all.Heads(), findings: c.queueFindings(), generation: c.s.broker.Generation(),
-		lastKnown: c.query("last_known") == "true", ignored: c.ignoredPolicy,
+		lastKnown: c.query("last_known") == "true", ignored: c.ignoredPolicy, largestKeys: c.largestKeys,
 	}
 }
 
@@ -322,7 +323,7 @@ func queueLengthFields() jsonshape.Of[*queueRow] {
 }
 
 // singleQueueShape adds the fields that appear only when a single queue is requested.
-var singleQueueShape = append(queueShape.Without("copies"), jsonshape.Of[*queueRow]{
+var singleQueueShape = slices.Concat(queueShape.Without("copies"), turnFields, jsonshape.Of[*queueRow]{
 	{"copies", (*queueRow).comparedReplicas},
 	{"consumer_details", func(q *queueRow) value {
 		return consumerDetails(q.shared.all.QueueConsumers(q.def.Vhost, q.def.Name))
@@ -334,7 +335,7 @@ var singleQueueShape = append(queueShape.Without("copies"), jsonshape.Of[*queueR
 	{"leader_changes", (*queueRow).leaderChanges},
 	{"deliveries", func(*queueRow) value { return list() }},
 	{"incoming", func(*queueRow) value { return list() }},
-}...)
+})
 
 func (q *queueRow) messageStats() value {
 	v := q.now()

@@ -29,11 +29,16 @@ var waitingFields = omitIfQueueUnknown(slices.Concat(waitingLength(timeseries.De
 	{"message_groups", func(q *queueRow) value { return unlessZero(int64(q.now().Groups)) }},
 }))
 
-// delayedRetry returns the retries in force, with their first and longest wait in ms.
-func (q *queueRow) delayedRetry() value {
+// settings returns what the queue's arguments and policies result in.
+func (q *queueRow) settings() policy.Settings {
 	kind, _ := policy.KindOf(q.def.Arguments)
 	s, _ := policy.ResolveIn(q.shared.generation, kind, q.def.Arguments, &policy.Policy{Definition: q.now().EffectivePolicy}, nil)
-	r := s.Retry
+	return s
+}
+
+// delayedRetry returns the retries in force, with their first and longest wait in ms.
+func (q *queueRow) delayedRetry() value {
+	r := q.settings().Retry
 	if !r.On || r.Type == policy.RetryDisabled {
 		return missing
 	}

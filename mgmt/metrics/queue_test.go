@@ -74,3 +74,24 @@ func TestValues_DelayQueueHasNoBacklog(t *testing.T) {
 	fill("drops", amqp.Table{ttl}, 1)
 	fill("stays", amqp.Table{dlx}, 2)
 }
+
+func TestWaitTimes_AreOmittedWithoutSamples(t *testing.T) {
+	b, s := open(t)
+	a := agent(t, b)
+	for _, queue := range []string{"served", "unserved"} {
+		declare(t, b, queue, nil)
+		publish(t, a, queue, 1)
+	}
+	if _, err := a.GetMessages("served", 1, -1, broker.SettleAck); err != nil {
+		t.Fatal(err)
+	}
+	detailed, summed := families(t, s, "/metrics/detailed?family=queue_metrics"), families(t, s, "/metrics")
+	for _, figure := range []string{"delivery_median", "delivery_p95", "ack_median", "ack_p95"} {
+		name := "amqpd_queue_time_to_" + figure + "_seconds"
+		_, served := sample(detailed[name], "queue", "served")
+		_, unserved := sample(detailed[name], "queue", "unserved")
+		if !served || unserved || summed[name] != nil {
+			t.Errorf("%s: %v, and on /metrics %v", name, detailed[name], summed[name])
+		}
+	}
+}
