@@ -44,6 +44,9 @@ type queue struct {
 	OldestAge    int64  `json:"oldest_message_age_seconds"`
 	Consumers    *int64
 	MessageStats messageStats `json:"message_stats"`
+	ToDelivery   *waitTimes   `json:"time_to_delivery"`
+	ToAck        *waitTimes   `json:"time_to_ack"`
+	Fair         fairKeys
 
 	Policy         string
 	OperatorPolicy string                `json:"operator_policy"`

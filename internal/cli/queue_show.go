@@ -19,7 +19,7 @@ import (
 func queueShowCommand() *cobra.Command {
 	return newCommand(&cobra.Command{
 		Use:   "show QUEUE",
-		Short: "Show a queue's depth, rates, consumers, replicas, bindings and settings",
+		Short: "Show a queue's depth, rates, waits, consumers, replicas, bindings and settings",
 		Example: `  amqpd queue show orders
   amqpd queue show orders --json`,
 	}, connected(showQueue))
@@ -65,6 +65,7 @@ func showQueue(c *call, args []string) error {
 	}
 	q.summary().Print(c.out)
 	c.printSection([]string{"SETTING", "VALUE", "FROM"}, settings)
+	c.printSection([]string{"LARGEST KEYS", ">READY", ">UNACKED", ">OLDEST"}, q.Fair.rows())
 	c.printSection([]string{"REPLICA", "STATE"}, q.replicaRows())
 	c.printSection([]string{"CONSUMER", "CLIENT", "USER", "CONNECTION", ">RATE", ">PREFETCH", ">UNACKED", ">OLDEST", "ACTIVITY"}, q.consumerRows())
 	var rows [][]string
@@ -116,6 +117,7 @@ func (q *queue) summary() *terminal.Table {
 		table.Add("Messages", q.describeMessages())
 		stats := q.MessageStats
 		table.Add("Rates", fmt.Sprintf("%v published, %v delivered, %v acknowledged", stats.Publish, stats.Deliver, stats.Ack))
+		q.addTurns(table)
 	}
 	table.Add("Consumers", formatCount(q.Consumers))
 	if inSync, all := q.replicas(); all == 1 {

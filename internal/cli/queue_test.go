@@ -149,6 +149,18 @@ func TestQueueShow_NamesTheSourceOfEachSetting(t *testing.T) {
 		"dead-letter-exchange own argument; overrides shared from policy p", "message-ttl 90,000 ms (1m 30s) policy p")
 }
 
+func TestQueueShow_HasWaitsAndKeys(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "q", "--arg", "x-fair-by=body", "--arg", "x-max-delivery-rate=100/s")
+	n.fill("q", "acme", "acme", "acme", "other")
+	if out := n.ok("queue", "show", "q").out; strings.Contains(out, "Time to") {
+		t.Errorf("a queue that has delivered nothing shows waiting times:\n%s", out)
+	}
+	n.ok("consume", "q", "--count", "1")
+	contains(t, n.ok("queue", "show", "q").out,
+		"Time to delivery median", "Time to ack median", "Fair keys 2, by body", "max-delivery-rate 100/s argument", `"acme" 2 0`, `"other" 1 0`)
+}
+
 func TestQueueShow_NamesItsClients(t *testing.T) {
 	n := startNode(t)
 	n.ok("queue", "declare", "q", "--arg", "x-single-active-consumer=true")
