@@ -19,6 +19,8 @@ const words = {
   Persistent: 'Messages that survive a restart: published as persistent, into a durable queue.',
   'Dead-lettering': 'Dead-lettered messages that are kept until their target has confirmed them.',
   Waiting: 'Messages that cannot be delivered yet: delayed, before a retry, or prepared and without a decision.',
+  'Time to delivery': 'From a message’s arrival, or the end of its delay, until it is first sent to a consumer.',
+  'Time to ack': 'From a message’s arrival, or the end of its delay, until a consumer acknowledges it. It includes the wait in the queue.',
   'Known keys': 'The keys by which the queue recognises duplicates: of its messages, and remembered ones.',
   'Message groups': 'Groups that have messages. Each group is delivered one message at a time.',
   'Decisions refused': 'Commits and rollbacks for an unknown ID, or that contradict an earlier decision.',

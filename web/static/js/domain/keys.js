@@ -41,7 +41,21 @@ const retried = {
   disabled: 'requeued messages do not wait',
 };
 const groupedBy = { routing_key: 'routing key', correlation_id: 'correlation ID' };
+const fairBy = { ...groupedBy, user_id: 'user ID' };
 const mirrored = { all: 'every node has a replica', exactly: 'a fixed number of nodes have a replica', nodes: 'the chosen nodes have a replica' };
+
+const rateUnits = { s: 'a second', m: 'a minute', h: 'an hour' };
+
+/**
+ * A rate such as 30/m in words: “30 messages a minute”. It returns '' for a value that is no rate.
+ * @param {*} rate @param {string} one @param {string} [many]
+ */
+export function perUnit(rate, one, many) {
+  const [, n, unit] = /^0*([1-9]\d*)\/([smh])$/.exec(rate) || [];
+  return unit ? `${plural(Number(n), one, many)} ${rateUnits[unit]}` : '';
+}
+
+const notARate = 'write a rate as 100/s, 30/m or 5/h';
 
 /** @type {Words[]} */
 const keys = [
@@ -98,6 +112,22 @@ const keys = [
   {
     arg: 'x-max-priority', label: 'Maximum priority', badge: 'Pri', group: 'Consumers',
     say: (v) => `messages with a higher priority, up to ${count(v)}, are delivered first`,
+  },
+  {
+    arg: 'x-max-delivery-rate', key: 'max-delivery-rate', label: 'Max delivery rate', badge: 'Rate', group: 'Rates and turns',
+    say: (v) => (perUnit(v, 'message') ? `the queue delivers at most ${perUnit(v, 'message')}` : notARate),
+  },
+  {
+    arg: 'x-fair-by', key: 'fair-by', label: 'Fair by', badge: 'Fair', group: 'Rates and turns',
+    say: (v) => `a message’s key is its ${Object.hasOwn(fairBy, v) ? fairBy[v] : `header “${v}”`}, and the keys take turns`,
+  },
+  {
+    arg: 'x-fair-max-unacked', key: 'fair-max-unacked', label: 'Max unacked per key', group: 'Rates and turns',
+    say: (v) => `each key has at most ${plural(v, 'unacknowledged message')}`,
+  },
+  {
+    arg: 'x-fair-max-rate', key: 'fair-max-rate', label: 'Max rate per key', group: 'Rates and turns',
+    say: (v) => (perUnit(v, 'delivery') ? `each key gets at most ${perUnit(v, 'delivery', 'deliveries')}` : notARate),
   },
   {
     arg: 'x-delayed-retry-min', key: 'delayed-retry-min', type: 'ms', label: 'First retry after', badge: 'Retry', group: 'Retries',
@@ -249,7 +279,7 @@ export const sentence = (definition) => {
   return text ? `${text[0].toUpperCase()}${text.slice(1)}.` : '';
 };
 
-const types = { integer: 'number', nodes: 'list', 'integer or choice': 'text' };
+const types = { integer: 'number', nodes: 'list', 'integer or choice': 'text', rate: 'text' };
 
 // known combines a row of the broker's table with its display texts.
 function known(row, name) {

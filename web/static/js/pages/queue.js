@@ -22,12 +22,14 @@ import { unmuted } from '../ui/findings.js';
 import { FindingNote } from '../ui/finding-notes.js';
 import { age } from '../domain/ages.js';
 import { isUnreported, lastLength } from '../domain/availability.js';
+import { perUnit } from '../domain/keys.js';
 import { retryWaits } from '../domain/retries.js';
 import { QueueActions } from './queue-actions.js';
 import { Culprits, Getters, Publishers, UnknownClients, publishersOf } from './queue-clients.js';
 import { Replicas, hasCandidates } from './queue-replicas.js';
 import { NotMirrored } from './queue-mirror.js';
 import { Discards } from './queue-discards.js';
+import { WaitingTimes, LargestKeys } from './queue-turns.js';
 import { StreamNumbers, Extent, Groups } from './stream.js';
 
 /** @param {{vhost: string, name: string}} props */
@@ -75,6 +77,8 @@ const Activity = ({ queue }) => html`
   <div class="grid two">
     <${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} queue=${queue} />
   </div>
+  <${WaitingTimes} queue=${queue} />
+  <${LargestKeys} queue=${queue} />
   <div class="grid two">
     <${Details} queue=${queue} /><${queue.type === 'stream' ? Extent : Amounts} queue=${queue} />
   </div>`;
@@ -162,6 +166,7 @@ const facts = (q) => [
   ['Idle since', q.idle_since && time(q.idle_since)],
   ['Head message timestamp', q.head_message_timestamp && time(q.head_message_timestamp * 1000)],
   ['Dead-letter exchange', q.dead_letter_exchange_missing && html`<span class="bad">does not exist</span>`],
+  ['Delivery rate', q.max_delivery_rate && `at most ${perUnit(q.max_delivery_rate, 'message')}`],
   ['Retries', retryWaits({ ...q.effective_policy_definition, ...q.arguments })],
   ['Known keys', q.deduplication_keys && count(q.deduplication_keys)],
   ['Duplicates dropped', q.duplicates_dropped && count(q.duplicates_dropped)],
