@@ -17,7 +17,7 @@ type KeyStats struct {
 
 // LargestKeys returns up to n keys of a fair queue, those with the most ready and unacknowledged messages first. It visits all keys.
 func (q *Queue) LargestKeys(n int) []KeyStats {
-	if !q.isFair() {
+	if !q.isFair() || n <= 0 {
 		return nil
 	}
 	var largest []*fairKey
@@ -56,6 +56,13 @@ func (q *Queue) oldestOfKey(k *fairKey) uint64 {
 
 // KeysHeldBack reports whether a fair queue has messages, of which the limits for each key allow none to be delivered now.
 func (q *Queue) KeysHeldBack() bool { return q.isFair() && q.ring.ready == 0 && q.Ready() > 0 }
+
+// ManyKeysTakeTurns reports whether successive deliveries of a fair queue are likely to be far apart in its backlog. The lines of a
+// few keys can each be read in long pieces.
+func (q *Queue) ManyKeysTakeTurns() bool {
+	const many = 64
+	return q.isFair() && len(q.tables.fair.keys) > many
+}
 
 // upcomingTurns is Upcoming for the lined messages. It assumes that the keys will go on taking turns in their present order.
 func (q *Queue) upcomingTurns(most int, yield func(store.Pos, uint32) bool) {

@@ -14,6 +14,9 @@ const (
 	// mergeGap is the most bytes that are read in vain to save a read. A cloud volume transfers about as many in the
 	// time of one operation.
 	mergeGap = 32 << 10
+	// scatteredGap replaces mergeGap for a scattered window, whose reads mostly come from the page cache. Copying so many bytes costs
+	// about as much as a system call.
+	scatteredGap = 4 << 10
 	// usualExtra is what a record is expected to add to its message's body, in bytes, until a fetch has seen more.
 	usualExtra = 256
 )
@@ -30,6 +33,7 @@ type fetch struct {
 	extra     int         // see usualExtra
 	expected  int         // bytes
 	oversized bool        // it has one message, which exceeds its share of memory
+	scattered bool        // see Window.Scattered
 	reserved  int64       // of fetchPool.oversized
 
 	owners   atomic.Int32 // the window and the run; the last frees the memory
@@ -151,9 +155,9 @@ func (f *fetch) locate(records []located) *pooledFile {
 	}
 	sorted, is := open.File.(*permuted.File)
 	if !is {
-		return &pooledFile{s: f.s, g: g, file: open.File}
+		return &pooledFile{s: f.s, g: g, file: open.File, scattered: f.scattered}
 	}
-	file, offsets := &pooledFile{s: f.s, g: g, file: sorted.File, sorted: true}, make([]uint32, len(records))
+	file, offsets := &pooledFile{s: f.s, g: g, file: sorted.File, sorted: true, scattered: f.scattered}, make([]uint32, len(records))
 	for i := range records {
 		offsets[i] = records[i].now.offset()
 	}
@@ -173,9 +177,13 @@ func (f *fetch) locate(records []located) *pooledFile {
 
 // readCached joins records to ranges, reads those that need no disk, and appends the others to missed.
 func (f *fetch) readCached(missed []fetchRange, file *pooledFile, records []located) []fetchRange {
+	gap := int64(mergeGap)
+	if f.scattered {
+		gap = scatteredGap
+	}
 	for len(records) > 0 {
 		r, n := fetchRange{file: file, from: records[0].from, to: records[0].to}, 1
-		for ; n < len(records) && records[n].from-r.to <= mergeGap && records[n].to-r.from <= readMax; n++ {
+		for ; n < len(records) && records[n].from-r.to <= gap && records[n].to-r.from <= readMax; n++ {
 			r.to = max(r.to, records[n].to)
 		}
 		r.records, records = records[:n], records[n:]

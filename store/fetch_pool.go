@@ -151,6 +151,8 @@ type pooledFile struct {
 	g      *segment
 	file   disk.File
 	sorted bool
+
+	scattered bool // see Window.Scattered
 }
 
 // cached fills p if that needs no disk.
@@ -161,6 +163,17 @@ func (f *pooledFile) cached(p []byte, off int64) bool {
 	}
 	f.s.countRead(len(p))
 	return true
+}
+
+// step returns the size of the aligned block that a small read from the disk brings into the page cache, or 0.
+func (f *pooledFile) step() int64 {
+	switch {
+	case !f.sorted && f.g.fetches.Load() >= crowd:
+		return crowdStep
+	case f.scattered:
+		return 2 * mergeGap // little more than the cost of one operation, in case the page cache cannot keep the block
+	}
+	return 0
 }
 
 // ReadAt implements io.ReaderAt.
@@ -175,10 +188,11 @@ func (f *pooledFile) ReadAt(p []byte, off int64) (n int, err error) {
 	for n < len(p) && err == nil {
 		part, at := p[n:min(len(p), n+bytesInFlight/2)], off+int64(n)
 		ahead, whole := f.file.(disk.AheadReader)
-		whole = whole && !f.sorted && len(part) < mergeGap && f.g.fetches.Load() >= crowd
+		step := f.step()
+		whole = whole && step > 0 && len(part) < mergeGap
 		size := len(part)
 		if whole {
-			size = crowdStep
+			size = int(step)
 		}
 		f.s.fetches.atDisk(size, func() {
 			if whole && f.cached(part, at) { // another's step has brought it meanwhile
@@ -186,7 +200,7 @@ func (f *pooledFile) ReadAt(p []byte, off int64) (n int, err error) {
 				return
 			}
 			if whole {
-				ahead.ReadAhead(at-at%crowdStep, crowdStep)
+				ahead.ReadAhead(at-at%step, step)
 			}
 			var got int
 			got, err = read(part, at)

@@ -38,6 +38,10 @@ func (s *Store) Resident(p Pos) bool {
 //
 // A Window is not safe for concurrent use. Has and Read also work on a nil one.
 type Window struct {
+	// Scattered means that the owner jumps through its messages, and soon comes back for their neighbours. A read from the disk then
+	// brings the surroundings into the page cache.
+	Scattered bool
+
 	s            *Store
 	older, newer *fetch // finished
 	pending      *fetch
@@ -136,7 +140,7 @@ func (w *Window) choose(upcoming Upcoming, needed bool) bool {
 			*held = nil
 		}
 	}
-	f, share, left := &fetch{s: w.s, extra: w.extra}, w.s.fetches.share(), w.Reach()
+	f, share, left := &fetch{s: w.s, extra: w.extra, scattered: w.Scattered}, w.s.fetches.share(), w.Reach()
 	for p, size := range upcoming {
 		if left--; left < 0 || len(f.items) == w.most {
 			break

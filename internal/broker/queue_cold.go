@@ -91,6 +91,7 @@ func (q *localQueue) readAhead(now int64) {
 		q.b.timers.Set(&q.cold.idle, now+coldIdle)
 	}
 	if w := q.cold.window; stalled && !w.Filling() || w.Low() {
+		w.Scattered = q.core.ManyKeysTakeTurns()
 		w.Fill(q.core.Upcoming(now, w.Reach()), stalled, q.loaded)
 	}
 }
