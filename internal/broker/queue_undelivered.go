@@ -76,13 +76,26 @@ func (q *localQueue) handOnUndelivered(terms map[uint64]mirror.Term) {
 	lastEpoch := uint32(math.MaxUint32) // without replicas, no other node can lead the queue meanwhile
 	if q.leader != nil {
 		terms[q.id] = q.leader.Term()
-		lastEpoch = terms[q.id].Epoch + 1 // the restart begins an epoch
+		lastEpoch = terms[q.id].Epoch + q.epochsOfARestart()
 	}
 	undelivered := q.core.Undelivered(q.b.store.DeliveredUpTo(q.core.ID()))
 	if len(undelivered) > 0 {
 		record := append(binary.BigEndian.AppendUint32(nil, lastEpoch), undelivered.Pack()...)
 		q.b.store.WriteDefinitions([]store.Change{{Key: undeliveredKey(q.id), Value: record}})
 	}
+}
+
+// epochsOfARestart returns the number of epochs that pass if this node stops, and is the next to lead the queue. The start begins one.
+// If no other in-sync node is up, as when a whole cluster stops, then an epoch without a leader comes before that.
+func (q *localQueue) epochsOfARestart() uint32 {
+	view := q.b.state.View()
+	at, placed := view.Placement(q.id)
+	for n := range view.Nodes() {
+		if !placed || (n.Alive && n.Number != at.Leader && at.InSync.Has(n.Number)) {
+			return 1
+		}
+	}
+	return 2
 }
 
 // takeLastTerms implements serviceLastTerms.

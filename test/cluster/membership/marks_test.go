@@ -1,7 +1,6 @@
 package membership
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"testing"
@@ -141,15 +140,17 @@ func TestMarks_AreExactInACluster(t *testing.T) {
 			}
 		},
 		"a restart of all nodes": func(_ *testing.T, nodes []*node.Node) {
-			for _, n := range nodes {
-				n.Stop()
+			nodes[0].Stop()
+			for _, name := range replicatedOvertaking {
+				nodes[1].Shows("/api/queues/%2F/"+name+"?columns=copies", `"node":"amqpd@n1"[^}]*"in_sync":false`)
 			}
-			for _, n := range nodes {
-				n.Launch()
-			}
-			for _, n := range nodes {
-				n.AwaitReady()
-			}
+			nodes[1].Stop()
+			nodes[2].Stop()
+			// Only the node that has stopped last knows what was delivered last. The second would take its queues if it came first.
+			nodes[2].Launch()
+			nodes[0].Restart()
+			nodes[2].AwaitReady()
+			nodes[1].Restart()
 		},
 	}
 	for name, scenario := range scenarios {
@@ -166,9 +167,10 @@ func TestMarks_AreExactInACluster(t *testing.T) {
 	}
 }
 
+var replicatedOvertaking = []string{"fair-mirrored", "fair-quorum", "grouped-quorum", "priority-quorum"}
+
 func awaitOvertakingReplicas(n *node.Node) {
-	n.Shows("/api/queues/%2F/fair-mirrored?columns=synchronised_slave_nodes", `\["[^"]+","[^"]+"\]`)
-	for _, name := range []string{"fair", "grouped", "priority"} {
-		n.Shows(fmt.Sprintf("/api/queues/%%2F/%s-quorum?columns=online", name), `\["[^"]+","[^"]+","[^"]+"\]`)
+	for _, name := range replicatedOvertaking {
+		n.Shows("/api/queues/%2F/"+name+"?columns=copies", `("in_sync":true.*){3}`)
 	}
 }
