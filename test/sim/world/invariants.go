@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"amqpd/internal/broker"
+	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/meta"
 )
 
@@ -47,6 +48,7 @@ var invariants = []invariant{
 	{"a move ends", whileLasting, 90 * time.Second, moveEnds},
 
 	{"every node serves", afterRepair, 2 * time.Minute, allReady},
+	{"the members have their votes", afterRepair, 2 * time.Minute, votesAreGiven},
 	{"every replica catches up", afterRepair, 2 * time.Minute, allInSync},
 	{"replicas have the same contents", afterRepair, 0, contentsAgree},
 	{"replicas have the same offsets and sequences", afterRepair, 0, namesAgree},
@@ -261,6 +263,22 @@ func allReady(w *World) error {
 				return fmt.Errorf("%v takes %v for down", n, other)
 			}
 		}
+	}
+	return nil
+}
+
+// votesAreGiven checks that a cluster of three or more would survive the loss of a voter. A node that was removed, and has returned
+// with its data, is ready a moment before that.
+func votesAreGiven(w *World) error {
+	const fewest = 3
+	err := allReady(w)
+	if err != nil || len(w.nodes) < fewest {
+		return err
+	}
+	members := w.nodes[0].broker.Cluster().Members()
+	voters := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return !m.Voter })
+	if len(voters) < fewest {
+		return fmt.Errorf("only %d of %d members vote", len(voters), len(members))
 	}
 	return nil
 }
