@@ -46,6 +46,9 @@ func (t *groupTable) join(group, seq uint64) (first bool) {
 	return !exists
 }
 
+// HasGroups reports whether the hashes of the entries stand for ordered or sticky groups, and not for the keys of a fair queue.
+func (q *Queue) HasGroups() bool { return q.rules.grouped || q.rules.sticky }
+
 // joinGroup is join in a queue with ordered groups. In any other queue, the hash is that of a sticky group or of a fair queue's key,
 // or it is left from a time when the queue had those.
 func (q *Queue) joinGroup(group, seq uint64) (first bool) {

@@ -229,6 +229,9 @@ func (q *localQueue) peek(at *span, most int) (list []peeked) {
 			at.from = e.Seq
 			break
 		}
+		if !q.core.HasGroups() { // the key of a fair queue holds no other message back
+			e.Group = 0
+		}
 		q.b.store.Retain(e.Pos, 1)
 		arrived := q.b.stats.ages.Arrival(&q.arrivals, q.id, e.Seq)
 		list = append(list, peeked{

@@ -81,8 +81,7 @@ func (x *transfer) destinations(ch *channel, p *pick, m *batchMessage) (queues [
 // pick overtake an earlier message of its group that still has to wait, so there the pick waits as long.
 func (x *transfer) dueAt(p *pick, queues []*queueRef, now int64) int64 {
 	latest := max(p.Due, x.groupDue[p.Group])
-	isFair := x.headers != nil && x.headers.FairBy != "" // a key does not wait for its delayed messages
-	if p.Group == 0 || isFair || latest <= now {
+	if p.Group == 0 || latest <= now {
 		return p.Due
 	}
 	x.groupDue[p.Group] = latest

@@ -177,6 +177,9 @@ func (x *transfer) recheck(ch *channel) error {
 	if err != nil {
 		return err
 	}
+	if x.q.deposed() {
+		return errDeposed
+	}
 	if q.here() != x.q {
 		return amqp.NotFound(id, "%s was deleted", x.q.resource()).Because(amqp.CauseDeleted)
 	}
@@ -389,6 +392,9 @@ var (
 	errRolledBack  = errors.New("it left its queue undecided, so it counts as rolled back")
 )
 
+// errDeposed ends a transfer whose queue has got another leader.
+var errDeposed = errors.New("the queue's leader has moved to another node: start the transfer again for the remaining messages")
+
 // end settles the picks that arrived, requeues the others and updates the counters. It returns the
 // number that arrived.
 func (x *transfer) end(t *batch, examined int) (moved int) {
@@ -444,6 +450,9 @@ func (x *transfer) end(t *batch, examined int) (moved int) {
 	}
 	x.count(examined, moved, failed, problem)
 	x.table.count(x.request.Action, moved, failed)
+	if x.q.deposed() { // its queue looks empty, which must not pass for the end of the transfer
+		x.fail(errDeposed)
+	}
 	if over := x.at.from == 0 || x.request.Limit > 0 && x.view.Moved >= x.request.Limit; over {
 		x.transition(TransferDone, TransferRunning, TransferPaused)
 	}

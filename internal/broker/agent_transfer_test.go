@@ -619,3 +619,37 @@ func TestTransfer_KeepsBCC(t *testing.T) {
 		t.Errorf("got %q", d.body)
 	}
 }
+
+// The key of a fair queue is no ordered group, so a message that a consumer holds does not keep the others of its key.
+func TestTransfer_FromAFairQueue(t *testing.T) {
+	t.Parallel()
+	m := newMoving(t, Options{}, fields("x-fair-by", "routing_key"), nil)
+	m.fill(4, nil)
+	m.k.get(1, "from", false)
+	if v := m.run(toQueue("to")); v.Moved != 3 || v.Failed != 0 {
+		t.Errorf("%+v", v)
+	}
+}
+
+// A queue may be deleted, or get another leader, between the choice of some messages and their withholding.
+func TestTransfer_ReleasesItsPicksIfTheQueueIsGone(t *testing.T) {
+	t.Parallel()
+	m := newMoving(t, Options{}, nil, nil)
+	m.fill(2, nil)
+	q := m.source()
+	var picks []pick
+	for _, e := range q.peek(&span{from: 1}, 2) {
+		picks = append(picks, pick{peeked: e})
+	}
+	put(t, m.Broker, meta.DeleteQueue{Vhost: "/", Name: "from"})
+	batch := m.acquire()
+	defer m.release(batch)
+	if taken := q.withhold(batch, picks); len(taken) != 0 || len(batch.released) != 2 {
+		t.Errorf("of %d picks, %d are taken and %d released", len(picks), len(taken), len(batch.released))
+	}
+}
+
+func (m *transferRig) source() *localQueue {
+	d, _ := m.Definitions().Queue("/", "from")
+	return m.queueByID(d.ID).here()
+}

@@ -501,7 +501,7 @@ func (q *localQueue) get(t *batch, noAck bool, found func(d queue.Delivery, rema
 
 // withhold takes messages away from consumers for a transfer (see queue.Withhold), and returns the picks that were still
 // available, together with the undecided ones, which are not withheld. A pick that may have been transferred before is flagged as
-// redelivered.
+// redelivered. The batch releases the references of all other picks.
 func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	seqs := make([]uint64, 0, len(picks))
 	for i := range picks {
@@ -513,6 +513,9 @@ func (q *localQueue) withhold(t *batch, picks []pick) (taken []pick) {
 	q.lockFor(toTouch)
 	defer q.mu.Unlock()
 	if q.closed() {
+		for i := range picks {
+			t.released = append(t.released, picks[i].Pos)
+		}
 		return nil
 	}
 	q.core.Touch(t.now) // counts as use for x-expires, like basic.get
