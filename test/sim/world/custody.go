@@ -119,7 +119,7 @@ func (w *World) Settled(queue uint64, r store.Range, end store.LSN, byMirror boo
 // checkRemoval checks that a leader removes a confirmed message only when it is processed, or safe in its next queue.
 func (t *traffic) checkRemoval(removed *entry) {
 	w, m := t.w, removed.message
-	if m.confirmed == 0 || m.arrived || m.mayBeLost || t.temporary || t.forks || w.cameAfter(losesDisk, m.sent) {
+	if m.confirmed == 0 || m.arrived || m.mayBeLost || m.hasStaleCopy || t.temporary || t.forks || w.cameAfter(losesDisk, m.sent) {
 		return
 	}
 	var safe disks

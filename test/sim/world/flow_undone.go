@@ -230,6 +230,7 @@ func (w *World) readFound(queue string, arguments amqp.Table) {
 		return receive(ch, queue, arguments, func(d amqp.Delivery) error {
 			for m := range w.labelled(d.Body) {
 				m.mayBeLost = m.mayBeLost || m.traffic.usesBin // it may be a stale copy from any flow
+				m.hasStaleCopy = true
 			}
 			return d.Ack(false)
 		})

@@ -123,11 +123,30 @@ func (w *World) Removes(client, what string, id uint64) {
 		return
 	}
 	earlier, begun := a.removals[what]
-	a.removals[what] = id
+	if id == 0 || !w.isDeleted(id) { // a node with old definitions may first try a queue that is long gone, which removes nothing
+		a.removals[what] = id
+	}
 	a.checkWanted("the removal of " + what)
 	if begun && earlier != id {
 		w.violate("a request removes at most once", "%v deletes %s with the IDs %d and %d", a, what, earlier, id)
 	}
+}
+
+// isDeleted reports whether some node knows that a queue was deleted, because that node lacks the queue and has a newer one.
+func (w *World) isDeleted(id uint64) bool {
+	for _, n := range w.nodes {
+		if n.broker == nil {
+			continue
+		}
+		view := n.broker.Definitions()
+		_, exists := view.QueueByID(id)
+		for q := range view.QueuesByID() {
+			if !exists && q.ID > id {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Purges is called at the moment at which a leader purges a queue.

@@ -65,6 +65,8 @@ type message struct {
 
 	synced  disks    // those that have ever had it
 	entries []*entry // all that it has had, on any node
+
+	hasStaleCopy bool // a consumer removes a copy from a bin, which is no step on the way of the message. The message must still arrive
 }
 
 func (m *message) String() string {
