@@ -43,6 +43,7 @@ func (u *clusterMonitor) run() {
 			return
 		}
 		u.b.mirrors.speeds.SetNodes(u.b.node.RoundTrips(), u.b.mirrors.linked())
+		u.b.node.RetryFinalize()
 		if u.b.node.CutOff() {
 			u.b.peers.relays.disconnectUnreachable(u.b)
 		}

@@ -141,6 +141,15 @@ func (n *Node) FollowHold() (recorded bool) {
 	return !n.hold.failed
 }
 
+// RetryFinalize repeats a failed Options.Finalize. A member needs that because the operator's command may have succeeded on another node.
+func (n *Node) RetryFinalize() {
+	n.hold.mu.Lock()
+	defer n.hold.mu.Unlock()
+	if n.hold.failed {
+		n.applyHold()
+	}
+}
+
 // setAvailable turns on the given features, except for those that the members hold.
 func (n *Node) setAvailable(features uint64, members []cluster.Member) {
 	n.hold.mu.Lock()
@@ -184,7 +193,7 @@ func (n *Node) finalize() {
 	err := n.options.Finalize()
 	if err != nil && !n.hold.failed {
 		n.Log().Warn("the upgrade could not be recorded as final: features that earlier releases would misread stay off "+
-			"until a change of definitions or a restart has recorded it; do not set hold-upgrade meanwhile", slog.Any("error", err))
+			"until a later attempt has recorded it; do not set hold-upgrade meanwhile", slog.Any("error", err))
 	}
 	n.hold.finalized, n.hold.failed = err == nil, err != nil
 }
