@@ -302,7 +302,12 @@ func TestBin_Discards(t *testing.T) {
 	k.durable(1, "q", nil)
 	bodies := fillQueue(k, "q", 5000, persistent)
 	a, _ := binUser(b, "guest").Agent("/")
-	if done, err := a.ActOnMessages("q", "delete", []uint64{1, 2, 99_999}); len(done) != 2 || err != nil {
+	page, err := a.Browse(BrowseQuery{Queue: "q", Limit: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	first := page.Messages[0].Seq // in a cluster, the numbers do not begin at 1
+	if done, err := a.ActOnMessages("q", "delete", []uint64{first, first + 1, first + 99_999}); len(done) != 2 || err != nil {
 		t.Fatalf("deleted %v: %v", done, err)
 	}
 	undoAll(t, b, onlyRemoval(t, b, api.Discarded, 2), "")
