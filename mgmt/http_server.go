@@ -17,6 +17,7 @@ import (
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/outage"
+	"amqpd/internal/links/shovel"
 	"amqpd/internal/plumbing/admission"
 	"amqpd/internal/plumbing/kv"
 	"amqpd/internal/plumbing/socket"
@@ -63,6 +64,7 @@ type Options struct {
 	// TargetClusterSize is how many members the cluster needs for the reached-target-cluster-size
 	// health check to pass. With 0 it always passes.
 	TargetClusterSize int
+	ShovelHTTPAllow   shovel.AllowList  // a shovel with another HTTP destination is refused
 	NodeTags          map[string]string // the node's labels in the overview
 	Webhook           Webhook
 
@@ -86,6 +88,7 @@ type Server struct {
 	restrictions Restrictions
 	signOn       *SignOn
 	targetSize   int // Options.TargetClusterSize
+	httpAllow    shovel.AllowList
 	nodeTags     map[string]string
 	parts        blockParts
 	onDeparture  func(report func(error)) // Options.OnDeparture
@@ -132,7 +135,7 @@ func New(o Options) *Server {
 	}
 	s := &Server{
 		broker: o.Broker, nodes: nodes.New(o.Broker), log: o.Log, routes: routes, tree: newTree(routes),
-		static: web.Handler(), prefix: o.Prefix, nodeTags: o.NodeTags, stopping: make(chan struct{}),
+		static: web.Handler(), prefix: o.Prefix, nodeTags: o.NodeTags, httpAllow: o.ShovelHTTPAllow, stopping: make(chan struct{}),
 		settings: o.Settings, trail: o.Audit, clock: func() int64 { return time.Now().UnixMilli() },
 	}
 	s.signOn = o.SignOn

@@ -98,8 +98,35 @@ var shovelShape = func() jsonshape.Of[linkStatus] {
 			}}}...)
 		}
 	}
-	return fields
+	return append(fields, httpShovelShape...)
 }()
+
+// httpShovelShape has the members that only the status of an HTTP shovel has.
+var httpShovelShape = jsonshape.Of[linkStatus]{
+	{"last_answer", func(s linkStatus) value { return jsonshape.StringOrMissing(s.Details["last_answer"]) }},
+	{"last_answer_at", counterOrMissing("last_answer_at")},
+	{"retries", counterOrMissing("retries")},
+	{"dead_lettered", counterOrMissing("dead_lettered")},
+	{"waiting_until", counterOrMissing("waiting_until")},
+	{"failing", func(s linkStatus) value {
+		if s.Counters["failing_attempts"] == 0 {
+			return missing
+		}
+		return jsonshape.FromAny(map[string]any{
+			"message_id": s.Details["failing_message_id"], "answer": s.Details["failing_answer"],
+			"since": s.Counters["failing_since"], "attempts": s.Counters["failing_attempts"],
+		})
+	}},
+}
+
+func counterOrMissing(key string) func(linkStatus) value {
+	return func(s linkStatus) value {
+		if n, has := s.Counters[key]; has {
+			return integer(n)
+		}
+		return missing
+	}
+}
 
 // remaining returns how many messages a shovel with src-delete-after has yet to move, not counting the given number.
 func remaining(s linkStatus, without int64) value {
@@ -199,6 +226,9 @@ func deleteShovel(c *call) error {
 func shovelParameter(c *call, value map[string]any) ([]meta.Command, error) {
 	if err := shovel.Validate(c.path("name"), value); err != nil {
 		return nil, err
+	}
+	if err := c.s.httpAllow.Check(value); err != nil {
+		return nil, invalid(err.Error())
 	}
 	return []meta.Command{meta.PutParameter{Parameter: c.parameterWith(shovel.Kind, value)}}, nil
 }

@@ -87,12 +87,15 @@ var shovelInputs = []input{
 	{name: "src-exchange", kind: "string", doc: "Instead of src-queue: the exchange to bind to"},
 	{name: "src-exchange-key", kind: "string", doc: "The binding key for src-exchange"},
 	{name: "src-prefetch-count", kind: "integer", doc: "The maximum number of unacknowledged messages"},
-	{name: "dest-uri", doc: "The broker to publish to", variants: uriVariants, required: true},
+	{name: "dest-uri", doc: "The broker to publish to, or one HTTP URL to post to", variants: uriVariants, required: true},
 	{name: "dest-queue", kind: "string", doc: "The queue to publish to"},
 	{name: "dest-exchange", kind: "string", doc: "Instead of dest-queue: the exchange to publish to"},
 	{name: "dest-exchange-key", kind: "string", doc: "The routing key to publish with; default: the message's own"},
 	{name: "ack-mode", kind: "string", doc: "When the source gets its acknowledgement; default on-confirm", choices: []string{"on-confirm", "on-publish", "no-ack"}},
 	{name: "reconnect-delay", kind: "number", doc: "Seconds to wait before connecting again"},
+	{name: "dest-concurrency", kind: "integer", doc: "For an HTTP URL: how many messages are posted at once; default 1"},
+	{name: "dest-timeout", kind: "number", doc: "For an HTTP URL: seconds to wait for an answer; default 30"},
+	{name: "dest-signing-secret", kind: "string", doc: "For an HTTP URL: the secret that signs requests, by Standard Webhooks"},
 }
 
 var (

@@ -78,7 +78,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	announceCluster(b, p.membership.address())
 	shovel.Start(b, shovel.Options{
 		Log: p.log, Static: c.Shovels.Static, Predeclared: c.Shovels.Predeclared, MinLifetime: c.Shovels.MinLifetime,
-		TLS: logins.LinkTLS, TLS10: logins.LinkTLS10, AMQP10: c.AMQP10(),
+		TLS: logins.LinkTLS, TLS10: logins.LinkTLS10, AMQP10: c.AMQP10(), HTTPAllow: c.Shovels.HTTPAllow,
 	})
 	federation.Run(b, p.log, logins.LinkTLS)
 	if _, guest := b.Definitions().User("guest"); guest && auth.ReachOf("guest", c.LoopbackUsers) > reach.Local {
@@ -89,7 +89,7 @@ func openBroker(c *config.Config, p *process) (services, error) {
 	}
 	api := mgmt.New(mgmt.Options{
 		Broker: b, Log: p.log, Certificate: p.certs.expiry(), WebCertificate: p.certs.webExpiry(), Certificates: p.certs.pluginExpiries(),
-		Settings: p.settings, Prefix: c.HTTPPrefix, Webhook: c.Webhook,
+		Settings: p.settings, Prefix: c.HTTPPrefix, Webhook: c.Webhook, ShovelHTTPAllow: c.Shovels.HTTPAllow,
 		History: historyfile.New(c.DataDir, historyfile.Rates, p.log), Week: historyfile.New(c.DataDir, historyfile.Week, p.log),
 		Audit:        trail,
 		Restrictions: c.Restrictions, SignOn: logins.SignOn, TargetClusterSize: int(c.TargetSize), NodeTags: c.NodeTags,

@@ -52,6 +52,8 @@ var sinceRelease = map[string]decision{
 	"FeatureTurns": {heldBy: "FeatureTurns"},
 	"last-terms":   {harmless: "the service stores nothing, and is not called until the upgrade is final"},
 
+	"FeatureHTTPShovels": {heldBy: "FeatureHTTPShovels"},
+
 	"FeatureBin":    {heldBy: "FeatureBin"},
 	"bin-list":      {harmless: "the service stores nothing"},
 	"bin-give-back": {heldBy: "FeatureBin"},

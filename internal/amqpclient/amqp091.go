@@ -75,6 +75,9 @@ func appendBasicAcks(b []byte, tags []uint64, oldest bool) []byte {
 
 // received handles a message with content.
 func (w wire091) received(p *Pump, content *amqp.Content) error {
+	if p == nil {
+		return w.deliver(content)
+	}
 	if w.Conn != p.src && content.Method == amqp.MethodBasicReturn && p.o.Returned != nil {
 		var m amqp.BasicReturn
 		_ = m.Parse(content.Args) // a routing key need not be UTF-8
@@ -129,7 +132,7 @@ func (w wire091) frames(input []byte) (used int, err error) {
 
 func (w wire091) frame(f amqp.Frame) (err error) {
 	p := w.pump.Load()
-	pumped := f.Channel == pumpChannel && p != nil
+	pumped := f.Channel == pumpChannel && (p != nil || w.subscriber.Load() != nil)
 	var done bool
 	switch {
 	case f.Type == amqp.FrameHeartbeat:
@@ -138,7 +141,7 @@ func (w wire091) frame(f amqp.Frame) (err error) {
 		switch {
 		case pumped && (w.content.Pending() || amqp.HasContent(id)):
 			return w.content.Method(id, args)
-		case pumped && w.Conn != p.src && (id == amqp.MethodBasicAck || id == amqp.MethodBasicNack):
+		case pumped && p != nil && w.Conn != p.src && (id == amqp.MethodBasicAck || id == amqp.MethodBasicNack):
 			return w.confirmed(p, id, args)
 		}
 		return w.method(f.Channel, id, args)

@@ -74,6 +74,7 @@ type Conn struct {
 	refusal              atomic.Pointer[string] // why it last refused a message; nil if it did not say
 	starvedAt            atomic.Int64           // Unix ns from which the batch that is being sent lacks credit, or 0
 	pump                 atomic.Pointer[Pump]
+	subscriber           atomic.Pointer[func(*Delivery)] // see Subscribe
 
 	channels [callChannel + 1]channel
 	content  amqp.Assembler // of pumpChannel; owned by the reader

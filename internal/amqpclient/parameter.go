@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -16,8 +17,8 @@ import (
 // Key describes one key of a link's parameter.
 type Key struct {
 	Name string
-	// Takes is "text", "name" (a text of at most 255 bytes), "number", "switch", "object", "uri", "after",
-	// or choices separated by |.
+	// Takes is "text", "name" (a text of at most 255 bytes), "number", "switch", "object", "list", "uri", "after",
+	// "destination" (a URI or an HTTP URL), "secret" or choices separated by |. The caller checks a URL and a secret itself, without quoting them.
 	Takes string
 }
 
@@ -44,6 +45,9 @@ func Faults(name string, value map[string]any, keys []Key, mandatory ...string) 
 // Term returns a decoded value as an Erlang term for an error message, without what may be a password.
 func Term(v any) string { return policy.Term(hideURIs(v)) }
 
+// secretKey matches the keys whose values may be secret, also if the key is misspelt.
+var secretKey = regexp.MustCompile(`(?i)pass|secret|token|authorization|^(dest.)?headers?$`)
+
 // hideURIs returns a copy of a decoded value without the texts that may hold a password.
 func hideURIs(v any) any {
 	switch v := v.(type) {
@@ -60,7 +64,7 @@ func hideURIs(v any) any {
 	case map[string]any:
 		object := make(map[string]any, len(v))
 		for key := range v {
-			if object[key] = hideURIs(v[key]); strings.Contains(key, "pass") {
+			if object[key] = hideURIs(v[key]); secretKey.MatchString(key) {
 				object[key] = "..."
 			}
 		}
@@ -96,7 +100,14 @@ func (k Key) faults(v any) []string {
 	case "after":
 		n, is := Number(v)
 		require(text == "never" || text == "queue-length" || is && n >= 0 && n == math.Trunc(n), `a number greater than or equal to 0, "never" or "queue-length"`)
-	case "uri":
+	case "list":
+		_, is := v.([]any)
+		require(is, "a list")
+	case "secret":
+	case "uri", "destination":
+		if k.Takes == "destination" && IsEndpoint(v) {
+			return nil
+		}
 		if _, err := ParseURIs(v); err != nil {
 			return []string{k.Name + " is not a valid URI: " + err.Error()}
 		}
@@ -161,6 +172,9 @@ func WithoutLogins(value json.RawMessage) json.RawMessage {
 		} else if err == nil {
 			shown[key] = uris[0]
 		}
+	}
+	if IsEndpoint(decoded["dest-uri"]) {
+		shown["dest-uri"] = MaskEndpoint(decoded["dest-uri"].(string), "...")
 	}
 	text, _ := json.Marshal(shown) // it was decoded from JSON
 	return text

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 
@@ -213,7 +214,7 @@ func (b *Broker) complete(who Actor, c meta.Command) (meta.Command, error) {
 	if err := b.checkParameterLimits(who, c); err != nil {
 		return nil, err
 	}
-	if err := b.checkTurnsAreOn(who, c); err != nil {
+	if err := cmp.Or(b.checkTurnsAreOn(who, c), b.checkHTTPShovelsAreOn(who, c)); err != nil {
 		return nil, err
 	}
 	c, err := b.withVhostDefaults(b.state.View(), c)

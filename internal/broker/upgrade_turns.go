@@ -31,17 +31,20 @@ func (b *Broker) checkTurnsAreOn(who Actor, c meta.Command) error {
 }
 
 // WhyTurnsAreOff says why queues do not obey delivery rates and fair-by yet, and what to do. It returns "" if no upgrade is in the way.
-func (b *Broker) WhyTurnsAreOff() string {
+func (b *Broker) WhyTurnsAreOff() string { return b.whyOff(peer.FeatureTurns) }
+
+// whyOff says how an unfinished upgrade keeps a feature off, or returns "".
+func (b *Broker) whyOff(f peer.Feature) string {
 	if b.node.UpgradeIsFinal() {
 		return ""
 	}
 	if b.cluster != nil {
-		old := b.node.Lacking(peer.FeatureTurns)
+		old := b.node.Lacking(f)
 		if old != nil {
 			return fmt.Sprintf("nodes still run %s: upgrade %s", rollback.Release, strings.Join(old, ", "))
 		}
 	}
-	if b.node.Holds(peer.FeatureTurns) {
+	if b.node.Holds(f) {
 		return fmt.Sprintf("the upgrade from %s is held: run amqpd ctl finalize_upgrade", rollback.Release)
 	}
 	return ""

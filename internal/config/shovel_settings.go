@@ -38,6 +38,14 @@ var shovelRows = []setting{
 		set:     into(func(c *Config) *time.Duration { return &c.Shovels.MinLifetime }, parse.Duration(0, 365*24*time.Hour)),
 	},
 	{
+		key: "shovel-http-allow", kind: "list",
+		changes: atStart,
+		doc:     "the hosts and address ranges to which HTTP shovels may post, each with an optional port, such as 127.0.0.1:8080",
+		set: into(func(c *Config) *shovel.AllowList { return &c.Shovels.HTTPAllow }, func(text string) (shovel.AllowList, error) {
+			return shovel.ParseAllowList(parse.List(text))
+		}),
+	},
+	{
 		key: "parameter-limits", kind: "JSON",
 		changes: immediately,
 		doc:     "the largest number of parameters in the cluster, by component: `{\"shovel\": 100, \"federation-upstream\": 10}`",

@@ -31,9 +31,9 @@ func OnlyAmqpdChecks(user map[string]any) bool {
 	return user["hashing_algorithm"] == "rabbit_password_hashing_sha256" && len(Text(user["password_hash"])) == pbkdf2Length
 }
 
-// ReachesOut reports whether the value of a link's parameter may name another broker.
+// ReachesOut reports whether the value of a link's parameter may name another broker, or an HTTP endpoint.
 func ReachesOut(value json.RawMessage) bool {
-	return slices.ContainsFunc(amqpclient.URIsIn("", value), func(u amqpclient.URI) bool { return !u.Local() })
+	return amqpclient.PostsToEndpoint(value) || slices.ContainsFunc(amqpclient.URIsIn("", value), func(u amqpclient.URI) bool { return !u.Local() })
 }
 
 // IsRetired reports whether a name is that of a retired queue, which holds only the dead letters of a deleted queue.

@@ -32,13 +32,14 @@ func (s Step) Details() (lines []string) {
 		return nil
 	}
 	before, after := s.settings(s.Before), s.settings(s.Fields)
+	shownBefore, shownAfter := s.settings(maskedFields(s.Before)), s.settings(maskedFields(s.Fields))
 	all := maps.Clone(before)
 	maps.Copy(all, after)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		was, had := before[name]
 		is, has := after[name]
 		f, _ := s.section().field(name)
-		shownWas, shownIs := encode(masked(was)), encode(masked(is))
+		shownWas, shownIs := encode(shownBefore[name]), encode(shownAfter[name])
 		switch {
 		case had && has && encode(was) == encode(is):
 		case s.Action == Add && f.usual != nil && encode(is) == encode(f.usual):

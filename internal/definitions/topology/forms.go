@@ -116,7 +116,7 @@ func linkMembers(keys []amqpclient.Key) map[string]form {
 	types := map[string]valueType{"name": aText, "text": aText, "number": aNumber, "switch": aFlag, "after": aNumberOrWord}
 	members := map[string]form{}
 	for _, key := range keys {
-		members[key.Name] = form{holds: types[key.Takes], isURI: key.Takes == "uri", hasFraction: true}
+		members[key.Name] = form{holds: types[key.Takes], isURI: key.Takes == "uri" || key.Takes == "destination", hasFraction: true}
 	}
 	return members
 }

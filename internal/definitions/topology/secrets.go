@@ -2,9 +2,11 @@ package topology
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 
+	"amqpd/internal/amqpclient"
 	"amqpd/internal/definitions/document"
 
 	"go.yaml.in/yaml/v3"
@@ -34,8 +36,11 @@ func (r *reader) checkPassword(n *yaml.Node, typed string) error {
 	return nil
 }
 
-// masked returns a value without the passwords in its URIs.
+// masked returns a value without the passwords in its URIs, and without the secrets of an HTTP shovel.
 func masked(value any) any {
+	if table, is := value.(Table); is {
+		value = amqpclient.MaskEndpointSecrets(table, mask)
+	}
 	return mapLeaves(value, func(leaf any) any {
 		s, isText := leaf.(string)
 		if !isText || !strings.Contains(s, "://") {
@@ -43,6 +48,15 @@ func masked(value any) any {
 		}
 		return uriPassword.ReplaceAllString(queryPassword.ReplaceAllString(s, "${1}"+mask), "${1}"+mask+"@")
 	})
+}
+
+// maskedFields returns the fields of an object, each of them masked.
+func maskedFields(fields Table) Table {
+	shown := maps.Clone(fields)
+	for name, value := range fields {
+		shown[name] = masked(value)
+	}
+	return shown
 }
 
 // unmasked returns a parameter of a file with the passwords of the stored one. A URI gets its password back only if nothing
@@ -57,7 +71,7 @@ func unmasked(wanted, stored Object) (_ Object, err error) {
 		originals[masked(leaf)] = append(originals[masked(leaf)], leaf)
 		return leaf
 	})
-	value := mapLeaves(wanted.Fields["value"], func(leaf any) any {
+	value := mapLeaves(withEndpointSecrets(wanted.Fields["value"], storedValue), func(leaf any) any {
 		if !strings.Contains(document.Text(leaf), mask) {
 			return leaf
 		}
@@ -69,6 +83,33 @@ func unmasked(wanted, stored Object) (_ Object, err error) {
 		return found[0]
 	})
 	return wanted.with("value", value), err
+}
+
+// withEndpointSecrets returns the value of an HTTP shovel with the stored secrets in place of masks. It does so only if the URL
+// is the stored one, so that no token is sent to another endpoint.
+func withEndpointSecrets(wanted, stored any) any {
+	value, _ := wanted.(Table)
+	old, _ := stored.(Table)
+	url, isText := value["dest-uri"].(string)
+	if !isText || !amqpclient.IsEndpoint(old["dest-uri"]) || (url != old["dest-uri"] && url != masked(old).(Table)["dest-uri"]) {
+		return wanted
+	}
+	value = maps.Clone(value)
+	value["dest-uri"] = old["dest-uri"]
+	if value["dest-signing-secret"] == mask && old["dest-signing-secret"] != nil {
+		value["dest-signing-secret"] = old["dest-signing-secret"]
+	}
+	if headers, is := value["dest-headers"].(Table); is {
+		headers = maps.Clone(headers)
+		oldHeaders, _ := old["dest-headers"].(Table)
+		for name, text := range oldHeaders {
+			if headers[name] == mask {
+				headers[name] = text
+			}
+		}
+		value["dest-headers"] = headers
+	}
+	return value
 }
 
 // HideParameters removes the values of shovels and upstreams from a plan, for a user who may not read them.

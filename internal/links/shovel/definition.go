@@ -34,7 +34,7 @@ const (
 )
 
 // keys lists the keys of a shovel, in the order in which RabbitMQ checks them.
-var keys = keysOf(`src-protocol:amqp091|amqp10|local dest-protocol:amqp091|amqp10|local src-uri:uri dest-uri:uri
+var keys = append(keysOf(`src-protocol:amqp091|amqp10|local dest-protocol:amqp091|amqp10|local|http src-uri:uri dest-uri:destination
 	src-exchange:name src-exchange-key:name src-queue:name src-address:text
 	dest-exchange:name dest-exchange-key:name dest-queue:name dest-address:text
 	src-queue-args:object src-consumer-args:object dest-queue-args:object
@@ -44,7 +44,7 @@ var keys = keysOf(`src-protocol:amqp091|amqp10|local dest-protocol:amqp091|amqp1
 	dest-publish-properties:object publish-properties:object
 	dest-properties:object dest-application-properties:object dest-message-annotations:object
 	src-consumer-name:name src-delete-after-duration:number
-	internal:switch internal_owner:object`)
+	internal:switch internal_owner:object`), httpKeys...)
 
 // propertyKeys lists the keys of dest-publish-properties.
 var propertyKeys = keysOf(`content_type:name content_encoding:name delivery_mode:number priority:number correlation_id:name
@@ -68,6 +68,7 @@ func keysOf(table string) (list []amqpclient.Key) {
 // definition is a parsed shovel.
 type definition struct {
 	src, dest   end
+	http        *endpoint // nil unless the destination is an HTTP endpoint; dest then has no URIs
 	ackMode     amqpclient.AckMode
 	prefetch    uint16
 	delay       time.Duration // before a reconnect; 0 means that there is none
@@ -146,6 +147,9 @@ func parse(name string, value map[string]any, predeclared bool) (*definition, er
 		consumerArgs:   r.table("src-consumer-args"),
 		forwardHeaders: r.value["dest-add-forward-headers"] == true, timestampHeader: r.value["dest-add-timestamp-header"] == true,
 		deleteAfter: never,
+	}
+	if d.http = r.endpoint(); d.http != nil {
+		r.checkHTTPSource(d)
 	}
 	d.consumer, _ = r.value["src-consumer-name"].(string)
 	d.lifetime = time.Duration(r.number("src-delete-after-duration", 0, math.MaxInt32) * float64(time.Second))
@@ -275,10 +279,21 @@ func (e *end) describe(f func(key, value string)) {
 	}
 }
 
+// brokerEnds returns the ends that are at a broker.
+func (d *definition) brokerEnds() []*end {
+	if d.http != nil {
+		return []*end{&d.src}
+	}
+	return []*end{&d.src, &d.dest}
+}
+
 // details returns the part of a shovel's status that does not change, by the names of the HTTP API.
 func (d *definition) details() map[string]string {
 	details := map[string]string{}
-	for _, e := range []*end{&d.src, &d.dest} {
+	if d.http != nil {
+		details["dest_uri"], details["dest_protocol"] = d.http.shown, ProtocolHTTP
+	}
+	for _, e := range d.brokerEnds() {
 		details[e.side+"_uri"], details[e.side+"_protocol"] = e.uris[0].String(), e.protocol
 		e.describe(func(key, value string) { details[e.side+"_"+strings.ReplaceAll(key, "-", "_")] = value })
 	}

@@ -5,4 +5,7 @@
 //
 // The broker decides which node runs a shovel (Broker.RunLinks). A run (run.go) connects to both ends, declares, and
 // leaves the messages to a link.Pump. After any error it closes both connections and begins again.
+//
+// A shovel whose destination is an HTTP endpoint has no pump, because its answers come in any order. http.go consumes, and gives each
+// message to a poster (http_poster.go), which makes the requests and decides from the answers what becomes of the message.
 package shovel

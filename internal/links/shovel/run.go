@@ -42,6 +42,8 @@ type run struct {
 	tls, tls10  pki.Options
 	minLifetime time.Duration
 	local10     func(user string) (net.Conn, error) // amqpclient.Dialer.Local for AMQP 1.0
+	allow       AllowList
+	poster      *poster // nil unless the destination is an HTTP endpoint
 	counters    amqpclient.Counters
 	bookmark    *bookmark
 	destConn    *amqpclient.Conn // the latest connection to the destination
@@ -72,6 +74,9 @@ func (r *run) run(ctx context.Context) {
 		r.log.Warn("shovel has keys without effect", slog.Any("keys", r.ignored))
 	}
 	r.limit = r.deleteAfter
+	if r.http != nil {
+		defer r.startPoster()()
+	}
 	r.l.Describe(r.describe)
 	r.bookmark = r.openBookmark()
 	defer r.closeBookmark(ctx)
@@ -176,6 +181,9 @@ func (r *run) remaining() int64 {
 // connect moves messages over one pair of connections. It returns nil when no messages remain, or the next pair
 // is to follow at once.
 func (r *run) connect(ctx context.Context) error {
+	if r.http != nil {
+		return r.postAll(ctx)
+	}
 	src, err := r.dial(ctx, &r.src)
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
@@ -371,6 +379,10 @@ func (r *run) finish(ctx context.Context) {
 }
 
 func (r *run) describe(s *broker.LinkStatus) {
+	if r.poster != nil {
+		r.poster.describe(s)
+		return
+	}
 	if n := r.remaining(); n >= 0 {
 		s.Counters["remaining"] = n
 	}

@@ -33,6 +33,8 @@ type Options struct {
 	TLS10 *pki.Options
 	// MinLifetime replaces a shorter src-delete-after-duration.
 	MinLifetime time.Duration
+	// HTTPAllow lists the destinations of HTTP shovels.
+	HTTPAllow AllowList
 	// AMQP10 configures the node's side of an end that speaks AMQP 1.0 and has a URI without a host.
 	AMQP10 amqp10.Options
 }
@@ -53,7 +55,7 @@ func Start(b *broker.Broker, o Options) {
 		Run: func(ctx context.Context, l *broker.LinkRun) {
 			r := &run{config: l.Config.(config), b: b, l: l, tls: o.TLS, log: o.Log.With(slog.String("shovel", l.Name), slog.String("vhost", l.Vhost))}
 			r.local10 = func(user string) (net.Conn, error) { return b.DialLocalWith(amqp10.Protocol(o.AMQP10), user) }
-			r.tls10, r.minLifetime = *cmp.Or(o.TLS10, &o.TLS), o.MinLifetime
+			r.tls10, r.minLifetime, r.allow = *cmp.Or(o.TLS10, &o.TLS), o.MinLifetime, o.HTTPAllow
 			r.run(ctx)
 		},
 	}
@@ -99,7 +101,7 @@ func specOf(name string, c config) broker.LinkSpec {
 
 // localQueue returns a queue in vhost that the shovel uses without a socket, or "".
 func (d *definition) localQueue(vhost string) string {
-	for _, e := range []*end{&d.src, &d.dest} {
+	for _, e := range d.brokerEnds() {
 		if u := e.uris[0]; e.queue != nil && u.Local() && u.Vhost == vhost {
 			return *e.queue
 		}

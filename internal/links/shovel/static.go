@@ -41,6 +41,9 @@ func ParseStatic(text string) ([]Static, error) {
 		if d.src.address != "" && src != nil || d.dest.address != "" && dest != nil {
 			return nil, fmt.Errorf("has an invalid shovel '%s': an end with the protocol amqp10 takes no declarations", name)
 		}
+		if d.http != nil && dest != nil {
+			return nil, fmt.Errorf("has an invalid shovel '%s': an HTTP destination takes no declarations", name)
+		}
 		d.src.declarations, d.dest.declarations = src, dest
 		list = append(list, Static{name, d})
 	}

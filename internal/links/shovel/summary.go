@@ -24,6 +24,9 @@ func Summarise(p *meta.Parameter) (Summary, error) {
 	if err != nil {
 		return Summary{}, errors.New(inWords(err))
 	}
+	if d.http != nil {
+		return Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown}, nil
+	}
 	c := config{definition: d, parameter: p}
 	return Summary{From: d.src.inWords(), To: d.dest.inWords(), ExclusiveBacklog: c.hasExclusiveBacklog()}, nil
 }

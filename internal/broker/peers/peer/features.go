@@ -19,6 +19,7 @@ const (
 	FeatureClassicReplicas                // meta.MirrorQueues, and a default number of replicas in the declare of a classic queue
 	FeatureBin                            // removed messages stay in the store, under a number that 0.9.0 would drop
 	FeatureTurns                          // delivery rates and fair queues, whose keys 0.9.0 would take for ordered groups
+	FeatureHTTPShovels                    // shovels with an HTTP destination, which 0.9.0 would take over and not run
 )
 
 // LastRelease is the feature that rollback.Release has, and that all releases before it lack.
@@ -41,6 +42,7 @@ var featureNames = [...]string{
 	FeatureClassicReplicas: "classic-replicas",
 	FeatureBin:             "bin",
 	FeatureTurns:           "turns",
+	FeatureHTTPShovels:     "http-shovels",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

@@ -32,6 +32,7 @@ var Held = []Protection{
 	{FeatureClassicReplicas, "Durable classic queues are mirrored without a policy, if classic-queue-replicas asks for that."},
 	{FeatureBin, "Purged and deleted messages stay in the bin, and amqpd undo brings them back."},
 	{FeatureTurns, "Queues obey max-delivery-rate and fair-by."},
+	{FeatureHTTPShovels, "Shovels post messages to HTTP endpoints."},
 }
 
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.

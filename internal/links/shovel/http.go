@@ -1,0 +1,156 @@
+package shovel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/exchange"
+	"amqpd/internal/amqpclient"
+	"amqpd/internal/plumbing/budget"
+	"amqpd/internal/policy"
+	"amqpd/internal/protocol"
+
+	"golang.org/x/sync/semaphore"
+)
+
+const (
+	// stopGrace is how long a shovel that is told to stop waits for the answers to its requests, so that it doubles no message.
+	stopGrace = time.Second
+	// gatePoll is how often a shovel asks whether it may acknowledge again.
+	gatePoll = 50 * time.Millisecond
+	// maxPosting limits the bytes of the messages that a shovel posts at once. A larger message is posted alone.
+	maxPosting = 64 << 20
+	// noConsumerTimeout replaces the consumer timeout of the queue and the node, because an outage of the endpoint may outlast that.
+	noConsumerTimeout = 100 * 365 * 24 * time.Hour
+)
+
+var errStreamSource = errors.New("an HTTP shovel cannot read from a stream; a second shovel can copy the stream into a queue")
+
+// startPoster prepares the run of an HTTP shovel, and returns the function that closes its idle connections.
+func (r *run) startPoster() (stop func()) {
+	transport := r.http.transport(r.allow, r.tls.CA)
+	r.poster = &poster{
+		endpoint: r.http, transport: transport, log: r.log, awaitLease: r.l.Gate, deadLettering: r.deadLettering,
+		forwarded: &r.counters.Forwarded, backoff: backoff{turn: make(chan struct{}, 1)}, failing: map[*posting]struct{}{},
+	}
+	return transport.CloseIdleConnections
+}
+
+// whyNotPost returns what keeps this node from running an HTTP shovel. An import has checked neither condition.
+func (r *run) whyNotPost() error {
+	if why := r.b.WhyHTTPShovelsAreOff(); why != "" && r.parameter != nil {
+		return errors.New("HTTP shovels cannot run yet, because " + why)
+	}
+	return r.allow.checkHost(r.http.url.Hostname(), r.http.port)
+}
+
+// postAll posts the messages that arrive over one connection to the source, until that fails or the context ends.
+func (r *run) postAll(ctx context.Context) error {
+	if err := r.whyNotPost(); err != nil {
+		return err
+	}
+	src, err := r.dial(ctx, &r.src)
+	if err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	defer src.Close()
+	if _, err := r.src.declare(ctx, src); err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	if r.readsStream(src.URI(), *r.src.queue) {
+		return errStreamSource
+	}
+
+	// Each message has a goroutine, which takes one slot of the room, or its size if that is more. An idle shovel has none.
+	slot := int64(budget.Fit(maxPosting, 16) / r.http.concurrency)
+	all := slot * int64(r.http.concurrency)
+	room := semaphore.NewWeighted(all)
+	attempts, stopAttempts := context.WithCancel(ctx)
+	requests, stopRequests := context.WithCancel(context.WithoutCancel(ctx))
+	defer func() {
+		stopAttempts()
+		defer stopRequests()
+		defer time.AfterFunc(stopGrace, stopRequests).Stop()
+		_ = room.Acquire(context.Background(), all) // it waits for the goroutines
+	}()
+	handle := func(d *amqpclient.Delivery) {
+		size := min(max(int64(d.Size()), slot), all)
+		if room.Acquire(attempts, size) != nil {
+			return
+		}
+		go func() {
+			defer room.Release(size)
+			r.settle(requests, src, d.Tag, r.poster.deliver(attempts, requests, d))
+		}()
+	}
+	arguments := r.consumerArgs.With(protocol.TimeoutArgument, amqp.Long(noConsumerTimeout.Milliseconds()))
+	consume := &amqp.BasicConsume{Queue: *r.src.queue, ConsumerTag: r.consumer, Arguments: arguments}
+	if err := src.Subscribe(ctx, consume, uint16(r.http.concurrency), handle); err != nil {
+		return fmt.Errorf("source: %w", err)
+	}
+	r.l.SetState(Running, nil)
+	r.log.Info("shovel running", slog.Any("source", src.URI()), slog.String("destination", r.http.shown))
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-src.Done():
+		return fmt.Errorf("source: %w", src.Err())
+	}
+}
+
+// settle tells the source what has become of a message. A message that is not settled returns to its queue when the connection
+// closes, and the broker does not count that return for a link.
+func (r *run) settle(ctx context.Context, src *amqpclient.Conn, tag uint64, result outcome) {
+	if result == kept {
+		return
+	}
+	for !r.l.MayAcknowledge() {
+		if !sleep(ctx, gatePoll) {
+			return
+		}
+	}
+	if result == accepted {
+		_ = src.Acknowledge(tag) // postAll sees a failure as the end of the connection
+	} else {
+		_ = src.Reject(tag)
+	}
+}
+
+// deadLettering implements poster.deadLettering. It looks at the present policies and bindings, so that an operator can add a
+// dead-letter queue for a message that is failing already.
+func (r *run) deadLettering(d *amqpclient.Delivery) deadLettering {
+	vhost := r.src.uris[0].Vhost
+	source := deadLettering{deliveryLimit: -1}
+	q, exists := r.b.Definitions().Queue(vhost, *r.src.queue)
+	if !exists {
+		return source
+	}
+	view, exists := r.b.Outline(q)
+	if !exists {
+		return source
+	}
+	source.deliveryLimit = view.DeliveryLimit
+	kind, _ := policy.KindOf(view.Arguments)
+	settings, _ := policy.ResolveIn(r.b.Generation(), kind, view.Arguments, &policy.Policy{Definition: view.EffectivePolicy}, nil)
+	if !settings.DeadLetter {
+		return source
+	}
+	var headers amqp.Table
+	for name, v := range amqp.Fields(d.Properties.Headers) {
+		headers = append(headers, amqp.Field{Key: string(name), Value: v.Value()})
+	}
+	key := string(d.RoutingKey)
+	if settings.HasDeadLetterKey {
+		key, headers = settings.DeadLetterKey, headers.Without("CC")
+	}
+	steps, _ := r.b.ExplainRouting(vhost, settings.DeadLetterExchange, key, headers) // there are none if the exchange is missing
+	for _, step := range steps {
+		source.reachesQueue = source.reachesQueue || slices.ContainsFunc(step.Matches, func(m exchange.Match) bool { return m.Kind == exchange.ToQueue })
+	}
+	return source
+}

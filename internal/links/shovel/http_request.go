@@ -1,0 +1,124 @@
+package shovel
+
+import (
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"maps"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"amqpd/amqp"
+	"amqpd/internal/amqpclient"
+)
+
+// The prefixes of the headers that the shovel sets. Whatever a publisher puts into a message stays under the first two, so a
+// message cannot set a header that means something to a proxy or a server.
+const (
+	propertyPrefix = "Amqp-"
+	headerPrefix   = propertyPrefix + "Header-"
+	webhookPrefix  = "Webhook-"
+)
+
+// mediaType matches a content_type that can serve as the request's Content-Type.
+var mediaType = regexp.MustCompile(`^[\w.+-]+/[\w.+-]+( *;[ -~]*)?$`)
+
+// webhookID returns the ID by which an endpoint can recognise a repeated request. The specification forbids a full stop in it.
+// A message without an ID gets a random one. A hash would survive a restart, but the endpoint would then drop the second of two
+// equal messages.
+func webhookID(d *amqpclient.Delivery) string {
+	if len(d.Properties.MessageID) == 0 {
+		return "msg_" + rand.Text()
+	}
+	return strings.ReplaceAll(headerValue(d.Properties.MessageID), ".", "%2E")
+}
+
+// header returns the headers of one attempt to post a message.
+func (e *endpoint) header(m *posting, now time.Time) http.Header {
+	h := make(http.Header, 16)
+	h["User-Agent"] = []string{"amqpd"}
+	h["Content-Type"] = []string{"application/octet-stream"}
+	if mediaType.Match(m.Properties.ContentType) {
+		h["Content-Type"][0] = string(m.Properties.ContentType)
+	}
+	addProperties(h, m.Delivery)
+	h[propertyPrefix+"Redelivered"] = []string{strconv.FormatBool(m.Redelivered || m.attempts > 0)}
+	maps.Copy(h, e.headers)
+
+	timestamp := strconv.FormatInt(now.Unix(), 10)
+	h[webhookPrefix+"Id"] = []string{m.id}
+	h[webhookPrefix+"Timestamp"] = []string{timestamp}
+	if e.signingKey != nil {
+		mac := hmac.New(sha256.New, e.signingKey)
+		mac.Write([]byte(m.id + "." + timestamp + "."))
+		mac.Write(m.Body)
+		h[webhookPrefix+"Signature"] = []string{"v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))}
+	}
+	return h
+}
+
+func addProperties(h http.Header, d *amqpclient.Delivery) {
+	p := &d.Properties
+	text := func(name string, value []byte) {
+		if len(value) > 0 {
+			h[name] = []string{headerValue(value)}
+		}
+	}
+	number := func(name string, flag uint16, value uint64) {
+		if p.Has(flag) {
+			h[name] = []string{strconv.FormatUint(value, 10)}
+		}
+	}
+	text(propertyPrefix+"Exchange", d.Exchange)
+	text(propertyPrefix+"Routing-Key", d.RoutingKey)
+	text(propertyPrefix+"Message-Id", p.MessageID)
+	text(propertyPrefix+"Correlation-Id", p.CorrelationID)
+	text(propertyPrefix+"Content-Type", p.ContentType)
+	text(propertyPrefix+"Content-Encoding", p.ContentEncoding) // often a character set, which servers refuse as a Content-Encoding
+	text(propertyPrefix+"Reply-To", p.ReplyTo)
+	text(propertyPrefix+"Expiration", p.Expiration)
+	text(propertyPrefix+"Type", p.Type)
+	text(propertyPrefix+"User-Id", p.UserID)
+	text(propertyPrefix+"App-Id", p.AppID)
+	number(propertyPrefix+"Delivery-Mode", amqp.FlagDeliveryMode, uint64(p.DeliveryMode))
+	number(propertyPrefix+"Priority", amqp.FlagPriority, uint64(p.Priority))
+	number(propertyPrefix+"Timestamp", amqp.FlagTimestamp, p.Timestamp)
+	for name, v := range amqp.Fields(p.Headers) {
+		value, isText := v.Str()
+		if !isText {
+			value, _ = v.Value().MarshalJSON() // it cannot fail
+		}
+		h.Add(headerPrefix+percentEncoded(name, func(i int) bool { return isTokenByte(name[i]) }), headerValue(value))
+	}
+}
+
+// headerValue returns a text in printable ASCII. HTTP would strip the spaces at its ends, so those are encoded too.
+func headerValue(text []byte) string {
+	return percentEncoded(text, func(i int) bool {
+		return (text[i] > ' ' && text[i] <= '~') || (text[i] == ' ' && i > 0 && i < len(text)-1)
+	})
+}
+
+// percentEncoded encodes each % and each byte whose index is not plain.
+func percentEncoded(text []byte, plain func(i int) bool) string {
+	const hex = "0123456789ABCDEF"
+	var b strings.Builder
+	b.Grow(len(text))
+	for i, c := range text {
+		if c != '%' && plain(i) {
+			b.WriteByte(c)
+		} else {
+			b.Write([]byte{'%', hex[c>>4], hex[c&15]})
+		}
+	}
+	return b.String()
+}
+
+// isTokenByte reports whether the name of a header may contain c (RFC 9110, section 5.6.2).
+func isTokenByte(c byte) bool {
+	return c > ' ' && c <= '~' && strings.IndexByte(`"(),/:;<=>?@[\]{}`, c) < 0
+}
