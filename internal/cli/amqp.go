@@ -308,6 +308,13 @@ func (ch *channel) explain(err error) error {
 	return cmp.Or(ch.reason, inWords(err))
 }
 
+// closeAndWait closes the channel, and fails unless the broker has answered the close.
+func (ch *channel) closeAndWait() error {
+	err := ch.Close() // also returns nil if the channel has already failed
+	<-ch.closed
+	return cmp.Or(ch.reason, inWords(err))
+}
+
 // isMissing reports whether the broker says that a queue or an exchange does not exist. The code alone does not tell, because a
 // queue whose node is down has the same code.
 func isMissing(err error, k kind) bool {

@@ -28,13 +28,14 @@ type consumeOptions struct {
 	isStream      bool
 	mayBeStream   bool // the type is not known, and the first message has an offset, as a copy from a stream has too
 	consent
+	execOptions
 }
 
 func consumeCommand() *cobra.Command {
-	o := &consumeOptions{}
+	o := &consumeOptions{execOptions: execOptions{execTimeout: defaultExecTimeout, retryPause: defaultRetryPause}}
 	cmd := newAMQPCommand(&cobra.Command{
 		Use:   "consume [QUEUE]",
-		Short: "Take messages from a queue, and print them",
+		Short: "Take messages from a queue, and print them or run a command for each",
 		Long: `Take messages from a queue, and print each body with a newline, until --count, --timeout, --idle or
 Ctrl-C. A message is removed from the queue only after it has been written, and in a pipe only after
 the next program has read it. To look at messages without taking them, use amqpd queue peek. A
@@ -46,11 +47,14 @@ pass them on. To move messages to another queue, use amqpd queue move.
 
 With --exchange, the argument is a binding key, and the command prints copies of the messages that
 are published from now on. Without a key it prints all, or for a direct exchange those with a key
-that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for a slow reader.`,
+that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for a slow reader.
+
+` + execHelp,
 		Example: `  amqpd consume orders --count 3
   amqpd consume orders --idle 1s --json > saved.jsonl     # with properties; says if any are left
   amqpd consume events --offset first --timeout 10s       # a stream, from its start
-  amqpd consume --exchange events 'order.*' --idle 1m     # watch an exchange, and take nothing`,
+  amqpd consume --exchange events 'order.*' --idle 1m     # watch an exchange, and take nothing
+  amqpd consume jobs --exec ./resize.sh --concurrency 4   # a worker, with retries`,
 	}, "print one JSON object for each message, with its properties; amqpd publish --json reads that form", o.run)
 	flags := cmd.Flags()
 	flags.StringVar(&o.watched, "exchange", "", "watch the exchange with this `name`, through a temporary queue")
@@ -60,6 +64,11 @@ that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for
 	flags.Func("offset", "the `position` to start at in a stream: first, last, next (the default), an offset, an age such as 1h, "+
 		"or a time such as 2027-01-31T12:00:00Z", o.setOffset)
 	flags.Uint16Var(&o.prefetch, "prefetch", 500, "take at most this `number` of messages in advance; lower it for a stream of very large messages")
+	flags.StringVar(&o.command, "exec", "", "run this shell `command` for each message, instead of printing the message")
+	flags.IntVar(&o.concurrency, "concurrency", 1, "with --exec, run this `number` of commands at once")
+	flags.Func("exec-timeout", "with --exec, end a command after this `time`, which counts as a failure (default 30m)", setTime(&o.execTimeout))
+	flags.Func("retry-pause", "with --exec, the `time` that a message waits after its first failure; it doubles up to a minute. "+
+		"Use 0 if the queue delays retries itself (default 1s)", o.setRetryPause)
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if that costs other consumers messages")
 	offer(cmd, "offset", "first", "last", "next")
 	return cmd
@@ -114,6 +123,9 @@ func (o *consumeOptions) run(c *call, args []string) error {
 	case o.prefetch == 0:
 		return usageError("--prefetch must be at least 1")
 	}
+	if err := o.checkExecFlags(c); err != nil {
+		return err
+	}
 	s, err := c.openSession()
 	if err != nil {
 		return err
@@ -126,6 +138,9 @@ func (o *consumeOptions) run(c *call, args []string) error {
 	}
 	if err != nil {
 		return err
+	}
+	if o.command != "" {
+		return o.runCommands(c, s, queue)
 	}
 	k, err := c.startConsumer(s, queue, o)
 	if err != nil {
@@ -160,19 +175,24 @@ func (k *consumer) reportRest() {
 		}
 		return
 	}
-	left, err := k.readyMessages()
-	left = max(left, int64(len(k.inbox.ordered))) // RabbitMQ may not have requeued those yet
+	k.reportLeft(k.session, k.queue, int64(len(k.inbox.ordered)))
+}
+
+// reportLeft says how many messages a queue has. returned counts those that have just gone back, which RabbitMQ may not have requeued yet.
+func (c *call) reportLeft(s *session, queue string, returned int64) {
+	left, err := s.readyMessages(queue)
+	left = max(left, returned)
 	// The HTTP API also counts the messages that are delayed, or that other consumers hold. RabbitMQ's figure is seconds old.
 	var q struct{ Messages int64 }
-	if k.node != nil && k.get(path("queues", k.vhost, k.queue)+"?columns=name,messages", &q) == nil && q.Messages > left && !k.isRabbitMQ() {
+	if c.node != nil && c.get(path("queues", c.vhost, queue)+"?columns=name,messages", &q) == nil && q.Messages > left && !c.isRabbitMQ() {
 		left = q.Messages
 	}
 	switch {
 	case isMissing(err, queues): // it had auto-delete
 	case left > 0:
-		k.say("The queue %q still has %s.", k.queue, terminal.Counted(left, "message"))
+		c.say("The queue %q still has %s.", queue, terminal.Counted(left, "message"))
 	case err != nil:
-		k.say("The queue %q may still have messages. They could not be counted: %v", k.queue, err)
+		c.say("The queue %q may still have messages. They could not be counted: %v", queue, err)
 	}
 }
 
@@ -190,6 +210,8 @@ func (o *consumeOptions) checkQueue(c *call, queue string) error {
 	}
 	o.knowsType, o.isStream = true, q.Type == "stream"
 	switch {
+	case q.Type == "stream" && o.command != "":
+		return fmt.Errorf("--exec needs a queue that can take a failed message back, and %q is a stream; bind a queue beside the stream", queue)
 	case q.Type == "stream" && o.offset == nil:
 		c.say("%q is a stream, so only new messages are printed. --offset first prints all.", queue)
 	case q.Type != "stream" && o.offset != nil:

@@ -44,7 +44,7 @@ func (k *consumer) decideLast() error {
 	case time.Since(k.last.since) >= lastHold:
 		return k.output.releaseLast()
 	}
-	ready, _ := k.readyMessages() // after a failure, the message is held for the full time
+	ready, _ := k.session.readyMessages(k.queue) // after a failure, the message is held for the full time
 	if ready > 0 && len(k.inbox.ordered) == 0 {
 		return k.output.releaseLast()
 	}

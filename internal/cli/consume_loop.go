@@ -183,18 +183,18 @@ func (k *consumer) isIdle() bool {
 		return true
 	}
 	k.doubtedAt = k.output.written
-	ready, _ := k.readyMessages() // reportRest asks again, and reports a failure
+	ready, _ := k.session.readyMessages(k.queue) // reportRest asks again, and reports a failure
 	return ready == 0 && len(k.inbox.ordered) == 0
 }
 
 // readyMessages asks the broker how many messages wait in the queue. A refusal closes a channel, so the request has its own.
-func (k *consumer) readyMessages() (int64, error) {
-	ch, err := k.session.openChannel()
+func (s *session) readyMessages(queue string) (int64, error) {
+	ch, err := s.openChannel()
 	if err != nil {
 		return 0, err
 	}
 	defer ch.Close()
-	q, err := ch.QueueDeclarePassive(k.queue, false, false, false, false, nil)
+	q, err := ch.QueueDeclarePassive(queue, false, false, false, false, nil)
 	return int64(q.Messages), inWords(err)
 }
 
@@ -231,7 +231,7 @@ func (k *consumer) writeBatch(ctx context.Context, d *amqp.Delivery) error {
 // format adds a delivery to the output's batch.
 func (k *consumer) format(d *amqp.Delivery) error {
 	if d == nil {
-		return k.cancelledByBroker()
+		return cancelledByBroker(k.queue)
 	}
 	offset, hasOffset := d.Headers["x-stream-offset"]
 	if k.offset != nil && !hasOffset { // the user expects the messages to stay
@@ -258,8 +258,8 @@ func (k *consumer) format(d *amqp.Delivery) error {
 }
 
 // cancelledByBroker returns the error for a queue that has gone away while the command consumed from it.
-func (k *consumer) cancelledByBroker() error {
-	return fmt.Errorf("the broker cancelled the consumer, because the queue %q was deleted or its node is down", k.queue)
+func cancelledByBroker(queue string) error {
+	return fmt.Errorf("the broker cancelled the consumer, because the queue %q was deleted or its node is down", queue)
 }
 
 // acknowledge acknowledges all messages up to a delivery tag.
@@ -283,9 +283,7 @@ func (k *consumer) settle() error {
 	if err := k.acknowledge(k.output.taken); err != nil {
 		return err
 	}
-	err := k.ch.Close() // also returns nil if the channel has already failed
-	<-k.ch.closed
-	return cmp.Or(k.ch.reason, inWords(err))
+	return k.ch.closeAndWait()
 }
 
 // writeJSON writes a delivery as one line.

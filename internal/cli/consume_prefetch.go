@@ -131,7 +131,7 @@ func (k *consumer) subscribe(prefetch int64) error {
 		refusal := (*amqp.Error)(nil)
 		if previous != nil && errors.As(err, &refusal) && refusal.Code == amqp.NotFound {
 			// The queue has gone, and the previous subscription with it. The command has only not read that cancel yet.
-			return k.cancelledByBroker()
+			return cancelledByBroker(k.queue)
 		}
 		return err
 	}

@@ -1,0 +1,107 @@
+package cli
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+)
+
+const (
+	shell = "/bin/sh"
+	// killGrace is the time between SIGTERM and SIGKILL for a command that has exceeded its timeout.
+	killGrace = 5 * time.Second
+	// pipeGrace is how long a background process of a finished command may go on reading the body.
+	pipeGrace = time.Second
+)
+
+var (
+	errKilled  = errors.New("the running commands were killed, and their messages stay in the queue")
+	errNoShell = errors.New("cannot start " + shell)
+)
+
+// runProcess runs the command once, and returns nil if it has exited with 0 in time. It runs beside the worker's goroutine, so
+// it reads only fields that never change.
+func (w *worker) runProcess(environment []string, body []byte) error {
+	process := exec.Command(shell, "-c", "--", w.command)
+	process.Env = environment
+	process.Stdin = bytes.NewReader(body) // package exec takes it for no error if the command does not read its input
+	process.Stdout, process.Stderr = w.cmd.OutOrStdout(), w.cmd.ErrOrStderr()
+	process.WaitDelay = pipeGrace
+	// In a session of its own, the command does not get the terminal's Ctrl-C, and one signal reaches all its children. A mere
+	// process group would do that too, but a command that asks for a password on the terminal would then hang instead of fail.
+	process.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	if err := process.Start(); err != nil {
+		return fmt.Errorf("%w: %w", errNoShell, err)
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- process.Wait() }()
+	group := -process.Process.Pid
+	select {
+	case err := <-exited:
+		if errors.Is(err, exec.ErrWaitDelay) { // the exit code was 0
+			return nil
+		}
+		return err
+	case <-time.After(w.execTimeout):
+		endGroup(w.killed, group)
+		<-exited
+		return fmt.Errorf("not done within the --exec-timeout of %v", w.execTimeout)
+	case <-w.killed.Done():
+		_ = syscall.Kill(group, syscall.SIGKILL) // fails only if the group has just ended
+		<-exited
+		return errKilled
+	}
+}
+
+// endGroup asks a process group to end, and kills what is left of it after killGrace, or when ctx ends. It watches the whole
+// group, because the shell usually ends at once while its children still clean up.
+func endGroup(ctx context.Context, group int) {
+	ctx, cancel := context.WithTimeout(ctx, killGrace)
+	defer cancel()
+	for err := syscall.Kill(group, syscall.SIGTERM); err == nil; err = syscall.Kill(group, 0) {
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
+			_ = syscall.Kill(group, syscall.SIGKILL) // fails only if the group has just ended
+			return
+		}
+	}
+}
+
+// isUnrunnable reports whether a failure has the exit code with which a shell says that a program is not executable, or missing.
+func isUnrunnable(failure error) bool {
+	exit := (*exec.ExitError)(nil)
+	return errors.As(failure, &exit) && (exit.ExitCode() == 126 || exit.ExitCode() == 127)
+}
+
+// watchTwoSignals returns a context that ends with the first SIGINT or SIGTERM, or with the command's context, and another that
+// ends with the second signal. A third signal kills the process.
+func (c *call) watchTwoSignals() (first, second context.Context, release func()) {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	// Ctrl-C also ends the reader of the log, as in "2>&1 | tee log". Without a subscriber, SIGPIPE would then kill the process.
+	brokenPipes := make(chan os.Signal, 1)
+	signal.Notify(brokenPipes, syscall.SIGPIPE)
+	first, endFirst := context.WithCancel(c.ctx)
+	second, endSecond := context.WithCancel(context.WithoutCancel(c.ctx))
+	go func() {
+		defer signal.Stop(signals)
+		for _, end := range []func(){endFirst, endSecond} {
+			select {
+			case <-signals:
+			case <-second.Done():
+			}
+			end()
+		}
+	}()
+	return first, second, func() {
+		endSecond()
+		signal.Stop(brokenPipes)
+	}
+}

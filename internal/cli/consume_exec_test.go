@@ -1,0 +1,205 @@
+package cli_test
+
+import (
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
+
+// scratch gives the commands of a test a directory, in the variable DIR. It returns the path of a file in that directory.
+func scratch(t *testing.T) func(name string) string {
+	dir := t.TempDir()
+	t.Setenv("DIR", dir)
+	return func(name string) string { return filepath.Join(dir, name) }
+}
+
+func readText(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// publishOne declares a queue, and sends it one message.
+func (n *testNode) publishOne(queue string, m amqp.Publishing) {
+	n.t.Helper()
+	n.queueWith(queue, object{}, "")
+	if err := n.amqpChannel().Publish("", queue, false, false, m); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// untilOpened is a command that says that it runs, and waits for the file $DIR/open.
+const untilOpened = `echo "started $AMQP_REDELIVERED" >&2; until [ -e "$DIR/open" ]; do sleep 0.01; done`
+
+func openGate(t *testing.T, file func(string) string) {
+	t.Helper()
+	if err := os.WriteFile(file("open"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startWorker runs amqpd consume --exec beside the test.
+func (n *testNode) startWorker(queue, command string, flags ...string) *background {
+	return n.inBackground(nil, new(liveText), append([]string{"consume", queue, "--exec", command}, flags...)...)
+}
+
+func TestExec_PassesTheBodyAndTheProperties(t *testing.T) {
+	n, file := startNode(t), scratch(t)
+	t.Setenv("AMQP_HEADER_STALE", "of another message")
+	t.Setenv("AMQPD_MIGRATE_FROM", "amqp://app:hunter2@localhost")
+	t.Setenv("RABBITMQ_DEFAULT_PASS", "hunter2")
+	body := strings.Repeat("\x00\xff$(exit 1)\n", 100_000)
+	headers := amqp.Table{
+		"order-id": "$(exit 1)", "order_id": "second", "PATH": "/nowhere", "x=y": int32(7), "list": []any{true, "a"},
+		"nul": "a\x00b", "huge": strings.Repeat("x", 100_000),
+	}
+	n.publishOne("q", amqp.Publishing{Body: []byte(body), Headers: headers, MessageId: "m1", Type: "a\x00b", Timestamp: time.Unix(1700000000, 0)})
+	n.startWorker("q", `cat >"$DIR/body" && env >"$DIR/env"`, "--count", "1").expectSuccess(t)
+	if readText(t, file("body")) != body {
+		t.Error("the command has read another body")
+	}
+	environment := "\n" + readText(t, file("env"))
+	for _, variable := range []string{
+		"AMQP_QUEUE=q", "AMQP_MESSAGE_ID=m1", "AMQP_TYPE=", "AMQP_TIMESTAMP=1700000000", "AMQP_ATTEMPT=1", "AMQP_OMITTED=4", "PATH=" + os.Getenv("PATH"),
+		"AMQP_HEADER_ORDER_ID=$(exit 1)", "AMQP_HEADER_PATH=/nowhere", "AMQP_HEADER_X_Y=7", `AMQP_HEADER_LIST=[true,"a"]`,
+		"AMQPD_MIGRATE_FROM=amqp://app:xxxxx@localhost",
+	} {
+		if !strings.Contains(environment, "\n"+variable+"\n") {
+			t.Errorf("the command lacks the variable %s", variable)
+		}
+	}
+	for _, text := range []string{"hunter2", "AMQP_HEADER_STALE", "AMQP_HEADER_NUL", "AMQP_HEADER_HUGE"} {
+		if strings.Contains(environment, text) {
+			t.Errorf("the command's environment has %s", text)
+		}
+	}
+	n.expectBodies("q")
+
+	n.publishOne("q", amqp.Publishing{Body: []byte(body)})
+	n.startWorker("q", "true", "--count", "1").expectSuccess(t) // does not read its input
+	n.expectBodies("q")
+}
+
+func TestExec_AFailedMessageLetsOthersPass(t *testing.T) {
+	n := startNode(t, "rabbitmq-generation", "4.3") // in which every queue puts a returned message at its head
+	for _, kind := range []string{"classic", "quorum"} {
+		n.queueWith(kind, object{"x-queue-type": kind}, "bad\nbad\n1\n2\n3\n")
+		b := n.startWorker(kind, "grep -qv bad", "--retry-pause", "1h", "--count", "2")
+		b.expectSuccess(t)
+		contains(t, b.errOut.String(), "failed in attempt 1 (exit status 1), and goes back to the queue in 1h", "2 messages acknowledged, 2 failed attempts")
+		n.expectBodies(kind, "bad", "bad", "3")
+	}
+}
+
+func TestExec_ThePauseGrowsWithoutADeliveryCount(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{"x-queue-type": "classic"}, "1\n")
+	b := n.startWorker("q", `[ "$AMQP_ATTEMPT" = 4 ]`, "--retry-pause", "2ms", "--count", "1")
+	b.expectSuccess(t)
+	contains(t, b.errOut.String(), "in 2ms.", "in 4ms.", "in 8ms.")
+}
+
+func TestExec_FailuresReachTheDeliveryLimit(t *testing.T) {
+	for _, generation := range []string{"4", "4.3"} {
+		n := startNode(t, "rabbitmq-generation", generation)
+		n.queueWith("dead", object{}, "")
+		n.queueWith("q", object{"x-queue-type": "quorum", "x-delivery-limit": 2, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}, "bad\n")
+		b := n.startWorker("q", "false", "--retry-pause", "1ms")
+		n.ok("consume", "dead", "--count", "1")
+		b.interrupt()
+		b.expectSuccess(t)
+		contains(t, b.errOut.String(), "0 messages acknowledged, 3 failed attempts")
+		if strings.Contains(b.errOut.String(), "Warning") {
+			t.Errorf("a queue with a dead-letter exchange needs no warning:\n%s", &b.errOut)
+		}
+	}
+}
+
+func TestExec_AMissingProgramCostsNoMessage(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{"x-queue-type": "quorum", "x-delivery-limit": 0}, numberLines(1, 5))
+	b := n.startWorker("q", "./no-such-program")
+	b.expectFailure(t, "cannot find or run the command (exit status 127)")
+	contains(t, b.errOut.String(), "has a delivery limit and no dead-letter exchange")
+	n.expectBodies("q", "1", "2", "3", "4", "5")
+
+	// A program that has run before may be unable to take one message, but not three in a row.
+	n.queueWith("later", object{}, "ok\n1\nok\n2\n3\n4\n5\n")
+	n.startWorker("later", "grep -q ok || exit 127", "--retry-pause", "1h").expectFailure(t, "2 messages acknowledged, 3 failed attempts")
+	n.expectBodies("later", "1", "2", "3", "4", "5")
+}
+
+func TestExec_TheTimeoutEndsTheCommandsChildren(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{}, "1\n")
+	ended, output, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ended.Close()
+	b := n.inBackground(nil, output, "consume", "q", "--exec", `trap 'wait; exit 0' TERM; sleep 3600 & wait`, "--exec-timeout", "200ms", "--retry-pause", "1h")
+	b.errOut.await(t, "not done within the --exec-timeout of 200ms")
+	b.interrupt()
+	b.expectSuccess(t)
+	output.Close()
+	_ = ended.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := io.ReadAll(ended); err != nil {
+		t.Errorf("a child still has the command's output open: %v", err)
+	}
+	n.expectBodies("q", "1")
+}
+
+func TestExec_RunningCommandsFinishAtASignal(t *testing.T) {
+	n, file := startNode(t), scratch(t)
+	n.queueWith("q", object{}, numberLines(1, 5))
+	b := n.startWorker("q", untilOpened, "--concurrency", "3")
+	b.errOut.await(t, strings.Repeat("started false\n", 3))
+	b.interrupt()
+	b.errOut.await(t, "Waiting for the running commands")
+	openGate(t, file)
+	b.expectSuccess(t)
+	contains(t, b.errOut.String(), "still has 2 messages")
+	n.expectBodies("q", "4", "5")
+}
+
+func TestExec_ConnectsAgainUntilTheQueueIsGone(t *testing.T) {
+	n, file := startNode(t), scratch(t)
+	n.queueWith("q", object{}, "1\n")
+	b := n.as("management").startWorker("q", untilOpened)
+	b.errOut.await(t, "started false")
+	var connections []struct{ Name string }
+	n.api(http.MethodGet, "/api/connections/username/management", nil, &connections)
+	n.api(http.MethodDelete, "/api/connections/"+url.PathEscape(connections[0].Name), nil, nil)
+	b.errOut.await(t, "Connected again.")
+	openGate(t, file)
+	b.errOut.await(t, "so it will be delivered again.\nstarted true") // in this order, because the first command kept its slot
+	n.api(http.MethodDelete, "/api/queues/%2F/q", nil, nil)
+	b.expectFailure(t, `the queue "q" no longer exists`)
+}
+
+func TestExec_Refusals(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{}, "1\n")
+	n.queueWith("stream", object{"x-queue-type": "stream"}, "")
+	for _, flag := range []string{"--json", "--prefetch=5", "--offset=first", "--exchange=amq.topic"} {
+		name, _, _ := strings.Cut(flag, "=")
+		n.fails("--exec excludes "+name, "consume", "q", "--exec", "true", flag)
+	}
+	n.fails("--concurrency needs --exec", "consume", "q", "--concurrency", "2")
+	n.fails("--concurrency must be from 1", "consume", "q", "--exec", "true", "--concurrency", "0")
+	n.fails("is empty", "consume", "q", "--exec", " ")
+	n.fails("the shell cannot read", "consume", "q", "--exec", "echo 'open")
+	n.fails("is a stream", "consume", "stream", "--exec", "true")
+	n.fails("there is no queue", "consume", "missing", "--exec", "true")
+	n.expectBodies("q", "1")
+}
