@@ -147,6 +147,8 @@ long.serial-costs = AMQPD_LONG=1 $(RUN) 15m -run SerialCosts ./test/perf/bench
 long.fairness = BENCH_MS=5000 $(RUN) 1h -run Fairness ./test/perf/bench
 # Delivery rates and fair queues, beside a plain queue and the quorum queue of RABBITMQ_SERVER, at PERCENT of the full size. ONLY names subtests.
 long.turns = TURNS_PERCENT=$(or $(PERCENT),100) RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 20m -run 'Figures/$(ONLY)' ./test/perf/turns
+# The rate of an HTTP shovel, its CPU time beside RABBITMQ_SERVER with a Go worker, and the cost of 1,000 idle ones. ONLY names subtests.
+long.webhooks = AMQPD_LONG=1 RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 10m -run 'Figures/$(ONLY)' ./test/perf/webhooks
 # A purge of ten million messages, thousands of small purges, and a purge during a disk alarm, beside a release without a bin: BASE=/path/to/amqpd.
 long.bin-costs = TAILS_PERCENT=100 TAILS_BASE=$(BASE) $(RUN) 30m -run TestBin ./test/perf/tails
 # The worst delay of a steady flow beside a purge, a new limit, a move of 200 queues, a large commit or a TLS storm, and beside the RabbitMQ in RABBIT4.
@@ -204,7 +206,7 @@ $(LONG):
 behaviour-mirrored suites-elsewhere slow engines image: tested
 ageing mixed-versions: tested last-release
 # Speed is measured on the binary as it is shipped.
-TIMED = turns bin-costs bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = turns webhooks bin-costs bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd

@@ -10,6 +10,7 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/figure"
 	"amqpd/test/internal/flood"
 	"amqpd/test/internal/must"
 	"amqpd/test/node"
@@ -27,7 +28,7 @@ func measureQuietKey(t *testing.T) {
 	fill(t, n, "fair", fair, backlog, 16, oneKey)
 	atMost(t, "fair: the quiet key's place among the next deliveries, at worst", float64(worstPlace(t, n, "fair")), 2, "deliveries")
 	waits := quietWaits(t, n, "fair", max(3*percent, 20))
-	note(t, "fair: the quiet key's median wait, from its publish", 1000*waits[len(waits)/2].Seconds(), "ms")
+	figure.Note(t, "fair: the quiet key's median wait, from its publish", 1000*waits[len(waits)/2].Seconds(), "ms")
 	atMost(t, "fair: its p99", 1000*waits[(len(waits)-1)*99/100].Seconds(), 20, "ms")
 
 	waitInLine(t, "plain", n, backlog)
@@ -136,7 +137,7 @@ func waitInLine(t *testing.T, name string, n *node.Node, backlog int) {
 	time.Sleep(max(3*time.Second*time.Duration(percent)/100, 200*time.Millisecond))
 	pace := float64(jobs.Load()-before) / time.Since(began).Seconds()
 	stop()
-	note(t, name+": the quiet key's wait, calculated from the workers' pace", float64(backlog)/pace, "s")
+	figure.Note(t, name+": the quiet key's wait, calculated from the workers' pace", float64(backlog)/pace, "s")
 
 	c := flood.Dial(t, n.Addr)
 	defer c.Conn.Close()
@@ -149,6 +150,6 @@ func waitInLine(t *testing.T, name string, n *node.Node, backlog int) {
 			c.Send(1, amqp.BasicAck{DeliveryTag: uint64(ahead), Multiple: true})
 		}
 	}
-	note(t, name+": still ahead of it when the workers stop", float64(ahead), "messages")
-	note(t, name+": its measured wait if the remaining jobs take no time", time.Since(began).Seconds(), "s")
+	figure.Note(t, name+": still ahead of it when the workers stop", float64(ahead), "messages")
+	figure.Note(t, name+": its measured wait if the remaining jobs take no time", time.Since(began).Seconds(), "s")
 }

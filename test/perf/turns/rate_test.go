@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/test/internal/figure"
 	"amqpd/test/internal/flood"
 	"amqpd/test/node"
 )
@@ -47,7 +48,7 @@ func measureRates(t *testing.T) {
 	for _, rate := range []int{100, 1000, 10_000, 100_000} {
 		a := deliverAt(t, nodes, fmt.Sprint("q", rate), rate, span, func() {})
 		got := float64(a.between(warmUp, warmUp+span)) / span.Seconds()
-		note(t, fmt.Sprintf("%d/s: delivered over %v", rate, span), got, "/s")
+		figure.Note(t, fmt.Sprintf("%d/s: delivered over %v", rate, span), got, "/s")
 		atMost(t, fmt.Sprintf("%d/s: error", rate), 100*math.Abs(got/float64(rate)-1), 1, "%")
 		atMost(t, fmt.Sprintf("%d/s: busiest second", rate), float64(a.busiestSecond()), withBurst(rate), "messages")
 	}

@@ -2,12 +2,12 @@ package turns
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/figure"
 	"amqpd/test/internal/flood"
 	"amqpd/test/internal/must"
 	"amqpd/test/internal/system"
@@ -18,11 +18,6 @@ const (
 	kilobyte = 1000
 	rounds   = 3 // of which the median counts. The queues take turns, because the speed of a virtual machine drifts
 )
-
-func median(values []float64) float64 {
-	slices.Sort(values)
-	return values[len(values)/2]
-}
 
 // pass returns the messages a second that go through a queue while one client publishes and another consumes.
 func pass(t *testing.T, n *node.Node, queue string, arguments amqp.Table, count int) float64 {
@@ -43,15 +38,15 @@ func measureSpeed(t *testing.T) {
 		fairRates = append(fairRates, pass(t, n, "fair", fair, scaled(500_000)))
 	}
 	n.Kill()
-	note(t, "plain", median(plainRates), "/s")
-	note(t, "fair", median(fairRates), "/s")
-	atLeast(t, "fair, against plain", median(fairRates)/median(plainRates), 0.5, "times")
+	figure.Note(t, "plain", figure.Median(plainRates), "/s")
+	figure.Note(t, "fair", figure.Median(fairRates), "/s")
+	atLeast(t, "fair, against plain", figure.Median(fairRates)/figure.Median(plainRates), 0.5, "times")
 	withRabbitMQ(t, func(n *node.Node) {
 		for range rounds {
 			theirRates = append(theirRates, pass(t, n, "plain", plain, scaled(100_000)))
 		}
-		note(t, "RabbitMQ", median(theirRates), "/s")
-		atLeast(t, "fair, against RabbitMQ", median(fairRates)/median(theirRates), 5, "times")
+		figure.Note(t, "RabbitMQ", figure.Median(theirRates), "/s")
+		atLeast(t, "fair, against RabbitMQ", figure.Median(fairRates)/figure.Median(theirRates), 5, "times")
 	})
 }
 
@@ -72,13 +67,13 @@ func measureColdBacklog(t *testing.T) {
 	inBatches := func(n int) int64 { return int64(n * keys / count) }
 	n := amqpd.Start(t)
 	plainRate := drainCold(t, n, "plain", plain, count, scattered(keys))
-	note(t, "plain", plainRate, "/s")
+	figure.Note(t, "plain", plainRate, "/s")
 	for _, c := range []struct {
 		name string
 		key  func(int) int64
 	}{{"fair, scattered keys", scattered(keys)}, {"fair, a batch from each key", inBatches}} {
 		rate := drainCold(t, n, "fair", fair, count, c.key)
-		note(t, c.name, rate, "/s")
+		figure.Note(t, c.name, rate, "/s")
 		atLeast(t, c.name+", against plain", rate/plainRate, 0.5, "times")
 	}
 }
@@ -97,13 +92,13 @@ func measureKeys(t *testing.T) {
 		}
 	}
 	for _, keys := range []int{few, many} {
-		note(t, fmt.Sprintf("CPU time of a message with %d keys", keys), median(costs[keys]), "µs")
+		figure.Note(t, fmt.Sprintf("CPU time of a message with %d keys", keys), figure.Median(costs[keys]), "µs")
 	}
-	atMost(t, "ten times the keys cost", median(costs[many])/median(costs[few]), 2, "times")
+	atMost(t, "ten times the keys cost", figure.Median(costs[many])/figure.Median(costs[few]), 2, "times")
 }
 
 func measureTakeover(t *testing.T) {
-	note(t, "plain: longest pause in deliveries", takeover(t, plain).Seconds(), "s")
+	figure.Note(t, "plain: longest pause in deliveries", takeover(t, plain).Seconds(), "s")
 	atMost(t, "fair: longest pause in deliveries", takeover(t, fair).Seconds(), 1, "s")
 }
 

@@ -1,11 +1,11 @@
 package turns
 
 import (
-	"fmt"
 	"os"
 	"testing"
 
 	"amqpd/amqp"
+	"amqpd/test/internal/figure"
 	"amqpd/test/internal/flood"
 	"amqpd/test/node"
 )
@@ -35,30 +35,16 @@ func scaled(n int) int { return wholeWrites(n * percent / 100) }
 
 func wholeWrites(n int) int { return (n + flood.PerWrite - 1) / flood.PerWrite * flood.PerWrite }
 
-// note prints a figure that has no aim.
-func note(t *testing.T, what string, value float64, unit string) {
-	t.Helper()
-	t.Logf("%-72s %12.2f %s", what, value, unit)
-}
-
 func atMost(t *testing.T, what string, value, aim float64, unit string) {
 	t.Helper()
-	judge(t, what, value, unit, fmt.Sprint("at most ", aim), value <= aim)
+	if !figure.AtMost(t, what, value, aim, unit) && percent >= 100 {
+		t.Fail()
+	}
 }
 
 func atLeast(t *testing.T, what string, value, aim float64, unit string) {
 	t.Helper()
-	judge(t, what, value, unit, fmt.Sprint("at least ", aim), value >= aim)
-}
-
-func judge(t *testing.T, what string, value float64, unit, aim string, met bool) {
-	t.Helper()
-	if met {
-		note(t, what, value, unit+"; aim: "+aim)
-		return
-	}
-	note(t, what, value, unit+"; aim: "+aim+"; MISSED")
-	if percent >= 100 {
+	if !figure.AtLeast(t, what, value, aim, unit) && percent >= 100 {
 		t.Fail()
 	}
 }
