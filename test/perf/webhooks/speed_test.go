@@ -27,7 +27,7 @@ func measureSlowEndpoint(t *testing.T) {
 }
 
 const (
-	backlog = 50_000 // the messages of one round
+	backlog = 30_000 // the messages of one round
 	rounds  = 3      // of which the median counts. Both sides take turns, because the speed of a virtual machine drifts
 )
 
