@@ -66,7 +66,7 @@ that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for
 	flags.Uint16Var(&o.prefetch, "prefetch", 500, "take at most this `number` of messages in advance; lower it for a stream of very large messages")
 	flags.StringVar(&o.command, "exec", "", "run this shell `command` for each message, instead of printing the message")
 	flags.IntVar(&o.concurrency, "concurrency", 1, "with --exec, run this `number` of commands at once")
-	flags.Func("exec-timeout", "with --exec, end a command after this `time`, which counts as a failure (default 30m)", setTime(&o.execTimeout))
+	flags.Func("exec-timeout", "with --exec, end a command after this `time`, which counts as a failure (default 15m)", setTime(&o.execTimeout))
 	flags.Func("retry-pause", "with --exec, the `time` that a message waits after its first failure; it doubles up to a minute. "+
 		"Use 0 if the queue delays retries itself (default 1s)", o.setRetryPause)
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if that costs other consumers messages")

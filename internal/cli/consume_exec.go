@@ -21,8 +21,9 @@ import (
 //	consume_exec_environment.go   the command's variables
 
 const (
-	maxConcurrency     = 1000
-	defaultExecTimeout = 30 * time.Minute
+	maxConcurrency = 1000
+	// defaultExecTimeout and a pause together stay well below RabbitMQ's consumer timeout, which is 30 minutes by default.
+	defaultExecTimeout = 15 * time.Minute
 	defaultRetryPause  = time.Second
 	// maxRetryPause is where the pause of a failed message stops doubling.
 	maxRetryPause = time.Minute

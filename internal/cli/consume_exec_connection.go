@@ -94,7 +94,7 @@ func (w *worker) balance() error {
 }
 
 // longestHold returns the consumer timeout that the worker asks for. With a shorter one, the broker would take a message back
-// while its command still runs, and a slow job would be repeated without end.
+// while its command still runs, and a slow job would be repeated without end. RabbitMQ 4.2 ignores the request.
 func (o *execOptions) longestHold() time.Duration {
 	return o.execTimeout + killGrace + max(o.retryPause, maxRetryPause) + consumerTimeoutMargin
 }
