@@ -214,6 +214,17 @@ func restartShovel(c *call) error {
 	return c.noContent()
 }
 
+// pauseShovel handles PUT /api/shovels/vhost/{vhost}/{name}/pause, and the same with resume.
+func pauseShovel(paused bool) func(*call) error {
+	return func(c *call) error {
+		p, exists := c.view().Parameter(c.path("vhost"), shovel.Kind, c.path("name"))
+		if !exists {
+			return notFound()
+		}
+		return c.done(c.s.broker.PauseShovel(c.requester(), p, paused))
+	}
+}
+
 // deleteShovel handles DELETE /api/shovels/vhost/{vhost}/{name}, in whatever state the shovel is.
 func deleteShovel(c *call) error {
 	if p, exists := c.view().Parameter(c.path("vhost"), shovel.Kind, c.path("name")); exists && shovel.Protected(p.Value) {

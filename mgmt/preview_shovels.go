@@ -35,6 +35,11 @@ func previewShovelDeletion(c *call) error {
 	return c.previewShovelCommand(meta.DeleteParameter{Vhost: c.path("vhost"), Component: shovel.Kind, Name: c.path("name")})
 }
 
+// previewShovelPause handles POST /api/preview/shovels/{vhost}/{name}/pause.
+func previewShovelPause(c *call) error {
+	return c.previewShovelCommand(meta.PauseShovel{Vhost: c.path("vhost"), Name: c.path("name"), Paused: true})
+}
+
 func (c *call) previewShovelCommand(command meta.Command) error {
 	trial, err := c.try(command)
 	if err != nil {

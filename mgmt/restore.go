@@ -12,6 +12,7 @@ import (
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/definitions/topology"
+	"amqpd/internal/links/shovel"
 	"amqpd/internal/policy"
 	"amqpd/mgmt/jsonshape"
 )
@@ -150,7 +151,10 @@ func restoreRecords(c *call) error {
 		}
 		q, isQueue := view.Queue(r.Vhost, r.Attended)
 		_, isVhost := view.Vhost(r.Vhost)
+		_, isShovel := view.Parameter(r.Vhost, shovel.Kind, r.PausedShovel)
 		switch {
+		case isShovel && r.PausedShovel != "":
+			commands = append(commands, meta.PauseShovel{Vhost: r.Vhost, Name: r.PausedShovel, Paused: true})
 		case isQueue:
 			attended = append(attended, q.ID)
 		case r.Owner != "" && (isVhost || r.Vhost == ""):

@@ -52,7 +52,10 @@ var sinceRelease = map[string]decision{
 	"FeatureTurns": {heldBy: "FeatureTurns"},
 	"last-terms":   {harmless: "the service stores nothing, and is not called until the upgrade is final"},
 
-	"FeatureHTTPShovels": {heldBy: "FeatureHTTPShovels"},
+	"FeatureHTTPShovels":      {heldBy: "FeatureHTTPShovels"},
+	"FeatureShovelPause":      {heldBy: "FeatureShovelPause"},
+	"PauseShovel":             {heldBy: "FeatureShovelPause"},
+	"internal_shovel_paused_": {heldBy: "FeatureShovelPause"},
 
 	"FeatureBin":    {heldBy: "FeatureBin"},
 	"bin-list":      {harmless: "the service stores nothing"},

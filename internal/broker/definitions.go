@@ -211,6 +211,9 @@ func (b *Broker) propose(t *batch, c meta.Command, owner *conn) (followUp, error
 // complete makes the last checks of a command, and adds the defaults of new virtual hosts and the matching policies. It has no
 // side effects, so a Trial uses it too.
 func (b *Broker) complete(who Actor, c meta.Command) (meta.Command, error) {
+	if err := b.checkPausesAreOn(c); err != nil {
+		return nil, err
+	}
 	if err := b.checkParameterLimits(who, c); err != nil {
 		return nil, err
 	}

@@ -122,6 +122,11 @@ func (b *Broker) RestartLink(who Actor, s LinkStatus) error {
 	return nil
 }
 
+// PauseShovel pauses a dynamic shovel, or resumes it. The shovel closes its connections soon afterwards.
+func (b *Broker) PauseShovel(who Actor, shovel *meta.Parameter, paused bool) error {
+	return b.runner.Pause(b.applyAs(who), shovel, paused)
+}
+
 // BeginRestore pauses all links of the cluster, and waits until they have closed their connections. unfinished
 // says that an earlier restore had paused them.
 func (b *Broker) BeginRestore(ctx context.Context, who Actor) (unfinished bool, err error) {
@@ -137,7 +142,7 @@ func (b *Broker) EndRestore(who Actor, pauses []LinkPause) error {
 	return b.runner.EndRestore(b.applyAs(who), pauses)
 }
 
-// ResumeLinks starts all paused links. That gives up the unfinished restores, whose links could not run otherwise.
+// ResumeLinks starts all links that a restore has paused. That gives up the unfinished restores, whose links could not run otherwise.
 func (b *Broker) ResumeLinks(who Actor) error {
 	err := b.GiveUpRestores(who)
 	if err != nil {

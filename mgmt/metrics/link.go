@@ -12,7 +12,9 @@ var linkMetrics = []metric{
 	{rabbit, "shovel_dynamic", gauge, "shovels", "", "Dynamic shovels by status", linksByState(func(l *broker.LinkStatus) bool { return l.Kind == "shovel" && !l.Static })},
 	{rabbit, "shovel_static", gauge, "shovels", "", "Static shovels by status", linksByState(func(l *broker.LinkStatus) bool { return l.Kind == "shovel" && l.Static })},
 	{rabbit, "federation_links", gauge, "links", "", "Federation links by status", linksByState(func(l *broker.LinkStatus) bool { return l.Kind != "shovel" })},
-	{ours, "link_down", gauge, "links", "", "Links that are not running", summedLinks(func(l *broker.LinkStatus) bool { return l.State != "running" })},
+	{ours, "link_down", gauge, "links", "", "Links that are not running", summedLinks(func(l *broker.LinkStatus) bool {
+		return l.State != "running" && !l.PausedByOperator() // an alert on this metric should not fire for a pause
+	})},
 	{ours, "link_blocked", gauge, "links", "", "Links whose destination takes no messages, or that wait for the cluster", summedLinks(func(l *broker.LinkStatus) bool {
 		return l.Paused || l.Details["blocked"] != ""
 	})},

@@ -9,12 +9,13 @@ import (
 	"amqpd/internal/links/shovel"
 )
 
-// changedShovels returns the shovels of the view that the other view lacks, or has with another value.
+// changedShovels returns the shovels of the view that the other view lacks, or has with another value or state of pause.
 func (p *Preview) changedShovels(view, other *meta.View) (changed []*meta.Parameter) {
 	for _, vhost := range p.change.Vhosts {
 		for s := range view.Parameters(vhost) {
 			twin, exists := other.Parameter(vhost, s.Component, s.Name)
-			if s.Component == shovel.Kind && (!exists || !bytes.Equal(s.Value, twin.Value)) {
+			same := exists && bytes.Equal(s.Value, twin.Value) && view.IsPausedShovel(s) == other.IsPausedShovel(twin)
+			if s.Component == shovel.Kind && !same {
 				changed = append(changed, s)
 			}
 		}
@@ -60,17 +61,45 @@ func (l *loss) backlogSentence(g *group) string {
 func (p *Preview) endedBacklogs() (warnings []string) {
 	for _, s := range p.changedShovels(p.change.Before, p.change.After) {
 		summary, err := shovel.Summarise(s)
-		if err == nil && summary.ExclusiveBacklog {
+		if err == nil && summary.ExclusiveBacklog && !p.change.Before.IsPausedShovel(s) {
 			text := fmt.Sprintf("The shovel %s will disconnect from %s, which deletes its temporary queue with any messages that wait there.", quoted(s.Name), summary.From)
+			if p.change.After.IsPausedShovel(s) {
+				text += " It also misses what is published while it is paused."
+			}
 			warnings = append(warnings, p.placed(s.Vhost, text))
 		}
 	}
 	return firstSentences(warnings, "warning")
 }
 
-// startedShovels returns a sentence for each shovel that the change adds or alters.
+// missingDeadLetterExchanges returns warnings about the new or changed HTTP shovels that are to dead-letter messages, but cannot.
+func (p *Preview) missingDeadLetterExchanges() (warnings []string) {
+	c := &p.change
+	for _, s := range p.changedShovels(c.After, c.Before) {
+		summary, _ := shovel.Summarise(s) // startedShovels reports an invalid shovel
+		old, existed := c.Before.Parameter(s.Vhost, s.Component, s.Name)
+		source := summary.DeadLettersFrom
+		if source == nil || (existed && bytes.Equal(old.Value, s.Value)) { // it is only being paused
+			continue
+		}
+		if q, exists := c.After.Queue(source.Vhost, source.Name); exists {
+			source = q
+		}
+		if _, after := c.Queue(source); !after.Settings.DeadLetter {
+			text := fmt.Sprintf("The shovel %s has dest-dead-letter-on, but the queue %s has no dead-letter exchange. "+
+				"Until it has one, the shovel will keep such a message and try it again.", quoted(s.Name), quoted(source.Name))
+			warnings = append(warnings, p.placed(s.Vhost, text))
+		}
+	}
+	return firstSentences(warnings, "warning")
+}
+
+// startedShovels returns a sentence for each shovel that the change adds or alters, unless it is paused.
 func (p *Preview) startedShovels() (sentences []string) {
 	for _, s := range p.changedShovels(p.change.After, p.change.Before) {
+		if p.change.After.IsPausedShovel(s) {
+			continue
+		}
 		summary, err := shovel.Summarise(s)
 		text := fmt.Sprintf("The shovel %s will at once move messages from %s to %s.", quoted(s.Name), summary.From, summary.To)
 		if err != nil {

@@ -254,6 +254,7 @@ var phrases = map[string]string{
 	"operation.recover": "ran a recovery from the former site", "standby.add": "connected standby %",
 	"definitions.import": "imported definitions", "definitions.export": "exported the definitions",
 	"backup": "took a backup", "backup.increment": "took an incremental backup", "link.restart": "restarted link %",
+	"shovel.pause": "paused shovel %", "shovel.resume": "resumed shovel %",
 	"finding.mute": "muted a finding", "finding.unmute": "unmuted a finding", "login": "logged in", "logout": "logged out",
 }
 

@@ -15,6 +15,9 @@ import (
 // A restore pauses all links, and leaves those of its archive that reach another broker paused. Both are recorded in
 // the definitions, so they outlast a restart and an interrupted restore. A paused link keeps an owner and a status,
 // but its run does nothing, and so cleans up nothing upstream when it is deleted.
+//
+// An operator can also pause a shovel, with meta.PauseShovel. Only Pause ends that: a new definition, a restart of the link
+// and the end of a restore do not.
 
 // LinkPaused is the state of a link that waits for the end of a restore, for a closed cluster to reopen, or for the operator.
 const LinkPaused = "paused"
@@ -26,7 +29,10 @@ const (
 	linkPauseTimeout = 40 * time.Second
 )
 
-// The reasons for a pause.
+// errPausedByOperator is the reason of a link that was paused on purpose.
+var errPausedByOperator = errors.New("an operator has paused it")
+
+// The other reasons for a pause.
 var (
 	errLinkRestoring = errors.New("a restore is running or was interrupted; complete it, or run 'amqpd ctl resume_links'")
 	errLinkClosed    = errors.New(api.Closed + "; the link starts after 'amqpd standby reopen'")
@@ -53,6 +59,8 @@ func isPaused(view *meta.View, p *meta.Parameter) bool {
 // pause returns why the link may not run, or nil.
 func (w *wantedLink) pause(view *meta.View) error {
 	switch {
+	case view.IsPausedShovel(w.Parameter):
+		return errPausedByOperator
 	case view.Restoring():
 		return errLinkRestoring
 	case w.paused:
@@ -116,7 +124,7 @@ func (r *Runner) EndRestore(apply Apply, pauses []LinkPause) error {
 	return apply(meta.RecordRestoring(false))
 }
 
-// Resume starts all paused links, also those of an unfinished restore.
+// Resume starts all links that a restore has paused, also those of an unfinished restore.
 func (r *Runner) Resume(apply Apply) error {
 	var all []LinkPause
 	view := r.node.View()
@@ -126,6 +134,20 @@ func (r *Runner) Resume(apply Apply) error {
 		}
 	}
 	return r.EndRestore(apply, all)
+}
+
+// Pause pauses a dynamic shovel, or resumes it. Resuming also starts a shovel that a restore has left paused.
+func (r *Runner) Pause(apply Apply, shovel *meta.Parameter, paused bool) error {
+	if r.node.View().IsPausedShovel(shovel) != paused {
+		err := apply(meta.PauseShovel{Vhost: shovel.Vhost, Name: shovel.Name, Paused: paused})
+		if err != nil {
+			return err
+		}
+	}
+	if paused {
+		return nil
+	}
+	return r.resumeLinksOf(apply, shovel)
 }
 
 // resumeLinksOf starts the paused links of a parameter, unless a restore is unfinished.

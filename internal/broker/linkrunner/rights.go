@@ -101,7 +101,8 @@ func (r *Runner) deleteOrphanedMarks(vhost string) {
 	}
 	var orphans []meta.Command
 	for p := range view.Parameters(vhost) {
-		isMark := p.Component == meta.ComponentChecked && !strings.HasPrefix(p.Name, meta.AppliedPrefix)
+		isMark := p.Component == meta.ComponentChecked && !strings.HasPrefix(p.Name, meta.AppliedPrefix) &&
+			!strings.HasPrefix(p.Name, meta.PauseMarkPrefix)
 		if isMark && !used[p.Name] && len(orphans) < peer.CommandsPerProposal {
 			orphans = append(orphans, meta.DeleteParameter{Vhost: vhost, Component: p.Component, Name: p.Name})
 		}

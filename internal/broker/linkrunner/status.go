@@ -42,6 +42,11 @@ func (s *LinkStatus) key() linkKey {
 	return linkKey{meta.LinkKey{Vhost: s.Vhost, Kind: s.Kind, Name: s.Name}, s.Static}
 }
 
+// PausedByOperator reports whether the link does nothing because somebody wants that.
+func (s *LinkStatus) PausedByOperator() bool {
+	return s.State == LinkPaused && s.Error == errPausedByOperator.Error()
+}
+
 // status returns the status of a link that does not run yet.
 func (w *wantedLink) status(key linkKey) LinkStatus {
 	return LinkStatus{

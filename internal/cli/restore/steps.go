@@ -157,7 +157,7 @@ func (x *restoration) loadQueues() error {
 	})
 }
 
-// restoreRecords tells the target which objects amqpd apply owns, and which queues have had a consumer.
+// restoreRecords tells the target which objects amqpd apply owns, which queues have had a consumer, and which shovels are paused.
 func (x *restoration) restoreRecords() error {
 	records := slices.DeleteFunc(x.records, func(r meta.ArchivedRecord) bool { return !x.restoresDefinitions() && !x.isWanted(r.Vhost, r.Attended) })
 	for len(records) > 0 {

@@ -86,6 +86,7 @@ var commands = [...]Command{
 	59: EndQueues{},
 	60: LeaveKeepingMin{},
 	61: MirrorQueues{},
+	62: PauseShovel{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

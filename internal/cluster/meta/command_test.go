@@ -78,6 +78,7 @@ var samples = []Command{
 	EndQueues{[]QueueEnd{{Queue: 300, Epoch: 301, Retire: true, OwedBefore: 302, Bindings: 303}}, "reason", 304},
 	SpreadQueues{},
 	SyncQueue{"v", "q", 300, true, Found{1 << 63, "p", "o"}},
+	PauseShovel{"v", "n", true},
 	MirrorQueues{3, []uint64{300, 301}},
 	AimQueues{"v", 1 << 63, []Aim{{"p", "o", []uint64{300, 301}}}},
 	RecoverQueues{"v", "n@h", []uint64{300, 301}, 302},

@@ -17,7 +17,7 @@ const StartLoginsPrefix = ImportRecordPrefix + "start_"
 const SectionRecords = "amqpd_records"
 
 // ArchivedRecord is something that the cluster has learned about its definitions, and that a restore brings back with them.
-// It has either Owner and Owned, or Attended.
+// It has either Owner and Owned, or Attended, or PausedShovel.
 type ArchivedRecord struct {
 	Vhost string `json:"vhost,omitempty"` // "" for the objects of the whole broker
 
@@ -25,6 +25,8 @@ type ArchivedRecord struct {
 	Owned json.RawMessage `json:"owned,omitempty"` // the objects that it owns, as package topology writes them
 
 	Attended string `json:"attended,omitempty"` // a queue that has had a consumer
+
+	PausedShovel string `json:"paused_shovel,omitempty"` // a shovel that an operator has paused
 }
 
 func (v *View) archivedRecords() iter.Seq[ArchivedRecord] {
@@ -38,6 +40,9 @@ func (v *View) archivedRecords() iter.Seq[ArchivedRecord] {
 			for p := range v.Parameters(vhost.Name) {
 				owner, isRecord := strings.CutPrefix(p.Name, AppliedPrefix)
 				if isRecord && p.Component == ComponentChecked && !yield(ArchivedRecord{Vhost: vhost.Name, Owner: owner, Owned: p.Value}) {
+					return
+				}
+				if v.IsPausedShovel(p) && !yield(ArchivedRecord{Vhost: vhost.Name, PausedShovel: p.Name}) {
 					return
 				}
 			}

@@ -147,7 +147,7 @@ func (c DeleteParameter) apply(t *txn) error {
 	v.ruleBytes -= len(p.Value)
 	t.forget(parameterKey(p))
 	t.cleared("parameter", p.Vhost, p.Name)
-	return nil
+	return t.deletePauseMark(p)
 }
 
 func (c PutGlobalParameter) apply(t *txn) error {

@@ -12,6 +12,8 @@ type Summary struct {
 	From, To string
 	// ExclusiveBacklog means that the shovel reads from an exchange through a queue that ends with its connection.
 	ExclusiveBacklog bool
+	// DeadLettersFrom is the source of an HTTP shovel with dest-dead-letter-on, as the shovel would declare it, or else nil.
+	DeadLettersFrom *meta.Queue
 }
 
 // Summarise describes the shovel of a parameter, or says why that shovel cannot run.
@@ -25,7 +27,11 @@ func Summarise(p *meta.Parameter) (Summary, error) {
 		return Summary{}, errors.New(inWords(err))
 	}
 	if d.http != nil {
-		return Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown}, nil
+		s := Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown}
+		if len(d.http.deadLetterOn) > 0 {
+			s.DeadLettersFrom = &meta.Queue{Vhost: d.src.uris[0].Vhost, Name: *d.src.queue, Durable: true, Arguments: d.src.queueArgs}
+		}
+		return s, nil
 	}
 	c := config{definition: d, parameter: p}
 	return Summary{From: d.src.inWords(), To: d.dest.inWords(), ExclusiveBacklog: c.hasExclusiveBacklog()}, nil

@@ -20,6 +20,7 @@ const (
 	FeatureBin                            // removed messages stay in the store, under a number that 0.9.0 would drop
 	FeatureTurns                          // delivery rates and fair queues, whose keys 0.9.0 would take for ordered groups
 	FeatureHTTPShovels                    // shovels with an HTTP destination, which 0.9.0 would take over and not run
+	FeatureShovelPause                    // meta.PauseShovel
 )
 
 // LastRelease is the feature that rollback.Release has, and that all releases before it lack.
@@ -43,6 +44,7 @@ var featureNames = [...]string{
 	FeatureBin:             "bin",
 	FeatureTurns:           "turns",
 	FeatureHTTPShovels:     "http-shovels",
+	FeatureShovelPause:     "shovel-pause",
 }
 
 // Enabled reports whether every member of the cluster has f, and no hold keeps it off.

@@ -33,6 +33,7 @@ var Held = []Protection{
 	{FeatureBin, "Purged and deleted messages stay in the bin, and amqpd undo brings them back."},
 	{FeatureTurns, "Queues obey max-delivery-rate and fair-by."},
 	{FeatureHTTPShovels, "Shovels post messages to HTTP endpoints."},
+	{FeatureShovelPause, "Shovels can be paused."},
 }
 
 // ThisVersion is the feature that tells an upgraded member from one of rollback.Release, even if Held is empty.

@@ -1,0 +1,74 @@
+package shovel
+
+import (
+	"path/filepath"
+	"testing"
+
+	"amqpd/test/internal/must"
+)
+
+const pausedShovel = "/api/shovels/vhost/%2F/s"
+
+func (s site) awaitPaused(name string) shovelStatus {
+	s.t.Helper()
+	return s.awaitStatus(name, "is paused", func(st shovelStatus) bool { return st.State == "paused" })
+}
+
+func TestPause_LastsUntilTheShovelIsResumedOrDeleted(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.shovel("s", nil)
+	s.awaitRunning("s")
+	s.Ask("PUT", pausedShovel+"/pause", "")
+	s.awaitPaused("s")
+	s.send("", "s.in", 0, 10)
+
+	s.shovel("s", object{"src-prefetch-count": 5})
+	s.Ask("DELETE", pausedShovel+"/restart", "")
+	s.Ask("POST", "/api/restore/resume-links", "{}")
+	s.Kill()
+	s.Restart()
+	s.awaitPaused("s")
+	must.Equal(t, s.ready("s.in"), 10)
+
+	archive, restored := filepath.Join(t.TempDir(), "backup"), startSite(t)
+	for _, command := range [][]string{{"backup", archive, "--data-dir", s.Data()}, {"restore", archive, "--data-dir", restored.Data()}} {
+		if out, code := binary.Run(t, command...); code != 0 {
+			t.Fatal(out)
+		}
+	}
+	restored.awaitStatus("s", "is still paused", func(st shovelStatus) bool { return st.Reason == "an operator has paused it" })
+	must.Equal(t, restored.ready("s.in"), 10)
+
+	s.Ask("PUT", pausedShovel+"/resume", "")
+	s.expect("s.out", 0, 10)
+
+	restored.Ask("DELETE", pausedShovel, "")
+	restored.shovel("s", nil)
+	restored.awaitRunning("s")
+	restored.expect("s.out", 0, 10)
+}
+
+func TestPause_LastsThroughAFailover(t *testing.T) {
+	t.Parallel()
+	nodes := binary.StartCluster(t, 3).Nodes
+	s := site{nodes[0], t}
+	for _, queue := range []string{"s.in", "s.out"} {
+		s.queue(queue, map[string]any{"x-queue-type": "quorum"})
+	}
+	s.shovel("s", nil)
+	s.awaitRunning("s")
+	s.Ask("PUT", pausedShovel+"/pause", "")
+	owner := s.awaitPaused("s").Node
+	s.send("", "s.in", 0, 10)
+	for i, n := range nodes {
+		if n.Name == owner {
+			n.Kill()
+			s = site{nodes[(i+1)%len(nodes)], t}
+		}
+	}
+	s.awaitStatus("s", "is paused on another node", func(st shovelStatus) bool { return st.State == "paused" && st.Node != owner })
+	s.awaitReady("s.in", 10)
+	s.Ask("PUT", pausedShovel+"/resume", "")
+	s.expect("s.out", 0, 10)
+}
