@@ -25,7 +25,7 @@ const commonSettings = `Common settings of a node ("amqpd help serve" explains a
 
 // commandGroups orders the commands in the help of the root command.
 var commandGroups = []struct{ title, names string }{
-	{"Queues and messages", "status queue exchange policy apply export publish consume trace undo"},
+	{"Queues and messages", "status queue exchange policy shovel apply export publish consume trace undo"},
 	{"Operations", "events node ctl backup restore standby migrate check"},
 	{"Setup", "serve config context help"},
 }

@@ -98,6 +98,7 @@ var targetedCommands = map[string]*targeted{
 	"exchange list": {}, "exchange show": {line: "x"}, "exchange declare": {line: "x"}, "exchange delete": {line: "x"},
 	"exchange bind": {line: "x q"}, "exchange unbind": {line: "x q"},
 	"policy list": {}, "policy set": {line: "p . max-length=5"}, "policy delete": {line: "p"},
+	"shovel list": {}, "shovel add": {line: "s q r"}, "shovel pause": {line: "s"}, "shovel resume": {line: "s"}, "shovel delete": {line: "s"},
 	"node list": {}, "node drain": {line: "n"}, "node resume": {line: "n"}, "node remove": {line: "n"},
 	"standby close": {}, "standby reopen": {},
 

@@ -24,6 +24,7 @@ func Commands() []*cobra.Command {
 		queueCommand(),
 		exchangeCommand(),
 		policyCommand(),
+		shovelCommand(),
 		undoCommand(),
 		applyCommand(),
 		exportCommand(),

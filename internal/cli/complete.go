@@ -26,6 +26,7 @@ var namedKinds = map[string]completer{
 	"DESTINATION": destinationNames,
 	"EXCHANGE":    exchangeNames,
 	"POLICY":      policyNames,
+	"SHOVEL":      shovelNames,
 	"NODE":        nodeNames,
 }
 

@@ -13,6 +13,7 @@
 //	help.go      the flags in a command's help
 //	complete.go  the completion of names in a shell
 //	settings.go  arguments and policy keys, as they are typed and shown
+//	secret.go    secrets from a file or from the environment
 //	amqp*.go     the connection of publish and consume
 //	message*.go  their JSON form, their signals and their progress
 //

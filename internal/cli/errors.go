@@ -105,7 +105,11 @@ func (c *call) reword(reason string) string {
 	}
 	if faults, isInvalid := strings.CutPrefix(reason, "Validation failed"); isInvalid {
 		faults = erlangBinary.ReplaceAllString(html.UnescapeString(faults), "$1")
-		return "the policy is invalid: " + strings.ReplaceAll(strings.TrimSpace(faults), "\n", "; ")
+		noun := policies.noun
+		if c.cmd.Parent().Name() == shovels.noun {
+			noun = shovels.noun
+		}
+		return "the " + noun + " is invalid: " + strings.ReplaceAll(strings.TrimSpace(faults), "\n", "; ")
 	}
 	switch {
 	case reason == "Access refused." || strings.Contains(reason, "refused for user"):
@@ -151,6 +155,11 @@ var (
 	operatorPolicies = kind{"operator policy", "operator-policies", "amqpd policy list --operator"}
 )
 
+// in returns the API path of the objects in a virtual host, or with a name, of one of them.
+func (k kind) in(vhostAndName ...string) string {
+	return path(append(strings.Split(k.collection, "/"), vhostAndName...)...)
+}
+
 // names returns the names in a list of the API.
 func (c *call) names(listPath string) ([]string, error) {
 	var list []struct{ Name string }
@@ -167,7 +176,7 @@ func (c *call) orMissing(err error, k kind, name string) error {
 	if !nodeclient.HasStatus(err, http.StatusNotFound) || refusedWith(err, "is down or inaccessible") {
 		return err
 	}
-	if c.isRabbitMQ() && c.get(path(k.collection, c.vhost, name)+"?columns=name", nil) == nil { // only the route is missing
+	if c.isRabbitMQ() && c.get(k.in(c.vhost, name)+"?columns=name", nil) == nil { // only the route is missing
 		return err
 	}
 	return c.missing(k, name)
@@ -175,7 +184,7 @@ func (c *call) orMissing(err error, k kind, name string) error {
 
 // missing returns the error for an object that does not exist.
 func (c *call) missing(k kind, name string) error {
-	names, err := c.names(path(k.collection, c.vhost))
+	names, err := c.names(k.in(c.vhost))
 	if err != nil {
 		return err
 	}

@@ -10,9 +10,10 @@ import (
 	"amqpd/internal/plumbing/terminal"
 )
 
-// changePreview is the broker's answer to the question what a change of a policy would do.
+// changePreview is the broker's answer to the question what a change of a policy or a shovel would do.
 type changePreview struct {
 	Warnings []string
+	Links    []string
 	Notes    []struct{ Text string }
 	Fixes    []struct {
 		Kind, Text string

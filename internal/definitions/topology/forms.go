@@ -28,6 +28,7 @@ type form struct {
 	hasFraction bool                  // the number need not be whole
 	isURI       bool                  // the value may have a password
 	members     map[string]form       // of a table, or of the tables in a list
+	each        *form                 // of all members of a table or all elements of a list, if they are alike
 	refusesKey  func(key string) bool // reports whether a file cannot add a key to the table; nil if it can add any
 
 	// The broker takes any value for a few arguments, as RabbitMQ does. check says which of the values have an effect.
@@ -101,6 +102,8 @@ func formsOfParameters() map[string]form {
 	}
 	ofShovel["dest-publish-properties"] = tableForm(linkMembers(propertyKeys))
 	ofShovel["publish-properties"] = ofShovel["dest-publish-properties"]
+	ofShovel["dest-headers"] = form{each: &textForm}
+	ofShovel["dest-dead-letter-on"] = form{each: &numberForm}
 	return map[string]form{
 		shovel.Kind:                  tableForm(ofShovel),
 		federation.ComponentUpstream: tableForm(linkMembers(upstreamKeys)),

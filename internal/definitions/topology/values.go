@@ -21,6 +21,8 @@ func (r *reader) value(key string, n *yaml.Node, f form) (any, error) {
 		return r.table(key, n, f)
 	case n.Kind == yaml.ScalarNode:
 		return r.scalarValue(key, n, f)
+	case n.Kind == yaml.SequenceNode && f.each != nil:
+		return r.list(key, n, *f.each)
 	case n.Kind == yaml.SequenceNode && f.holds == anyValue:
 		return r.list(key, n, f)
 	case n.Kind == yaml.SequenceNode && (f.holds == aTagList || f.holds == aNumberOrWord): // ha-params can list nodes
@@ -49,6 +51,9 @@ func (r *reader) table(name string, n *yaml.Node, f form) (Table, error) {
 	t := make(Table, len(members))
 	for _, p := range members {
 		key, member := p.key.Value, f.members[p.key.Value]
+		if f.each != nil {
+			member = *f.each
+		}
 		if err := p.checkValue(member); err != nil {
 			return nil, err
 		}

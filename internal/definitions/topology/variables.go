@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"errors"
 	"net/url"
 	"regexp"
 	"strings"
@@ -31,6 +32,13 @@ func (r *reader) scalar(n *yaml.Node) (*yaml.Node, error) {
 		meant.Tag = "" // without quotes, a variable can stand for a number or a boolean
 	}
 	return &meant, nil
+}
+
+// Expand replaces the variables in a text that is not from a file, such as an argument of a command.
+func Expand(typed string, getenv func(string) string) (string, error) {
+	r := reader{getenv: getenv}
+	expanded, err := r.expand(&yaml.Node{}, typed)
+	return expanded, errors.Unwrap(err) // without the number of a line
 }
 
 // expand replaces the variables in the text of a node. The value of a variable is never read as YAML or expanded again.

@@ -1,0 +1,247 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cluster/meta"
+	"amqpd/internal/links/shovel"
+	"amqpd/internal/plumbing/units"
+)
+
+// ownVhost is the URI of the virtual host that a shovel is in, also after an export and an import into another one.
+const ownVhost = "amqp://?own_vhost=true"
+
+// shovelAdd is amqpd shovel add, with its flags.
+type shovelAdd struct {
+	consent
+	replace bool
+
+	fromURI, toURI           string
+	fromExchange, toExchange bool
+
+	concurrency   int
+	timeout       time.Duration
+	headers       []string
+	signingSecret string
+	deadLetterOn  []int
+}
+
+// The flags that suit only one kind of destination.
+var (
+	brokerFlags   = []string{"to-uri", "to-exchange"}
+	endpointFlags = []string{"concurrency", "request-timeout", "header", "signing-secret", "dead-letter-on"}
+)
+
+func shovelAddCommand() *cobra.Command {
+	var a shovelAdd
+	cmd := &cobra.Command{
+		Use:   "add NAME SOURCE TO [KEY=VALUE...]",
+		Short: "Create a shovel from a queue to a URL, a queue or an exchange",
+		Long: `Create a shovel that moves the messages of the queue SOURCE to TO. If TO begins with http:// or
+https://, the shovel posts each message there, and the setting shovel-http-allow must list that host.
+Otherwise TO is a queue. "amqpd help reference/shovels-and-federation" lists the further keys.
+
+Keep secrets off the command line: in a URL, a URI, a header or the signing secret, write '${NAME}'
+in single quotes for an environment variable, or give @FILE in place of the whole value.`,
+		Example: `  amqpd shovel add hook orders https://example.com/orders --signing-secret @secret.txt
+  amqpd shovel add mail jobs https://example.com/send --header 'Authorization: Bearer ${TOKEN}'
+  amqpd shovel add east outbox inbox --to-uri 'amqps://app:${PASSWORD}@east.example.com'
+  amqpd shovel add audit events log --from-exchange src-exchange-key='#'`,
+	}
+	flags := cmd.Flags()
+	flags.IntVar(&a.concurrency, "concurrency", 1, "the `number` of requests at a time; 1 keeps the order")
+	flags.Var(units.DurationFlag(&a.timeout), "request-timeout", "how long the endpoint may take to answer; by default 30s")
+	flags.StringArrayVar(&a.headers, "header", nil, "a header of each request, as `'Name: value'`; may be repeated")
+	flags.StringVar(&a.signingSecret, "signing-secret", "", "sign each request with this `secret`, as Standard Webhooks does")
+	flags.IntSliceVar(&a.deadLetterOn, "dead-letter-on", nil, "dead-letter a message that gets one of these `statuses`, such as 400,422")
+	flags.StringVar(&a.fromURI, "from-uri", "", "the `URI` of the broker that has SOURCE; by default this virtual host")
+	flags.StringVar(&a.toURI, "to-uri", "", "the `URI` of the broker that has TO; by default this virtual host")
+	flags.BoolVar(&a.fromExchange, "from-exchange", false, "SOURCE is an exchange, which is bound with src-exchange-key")
+	flags.BoolVar(&a.toExchange, "to-exchange", false, "TO is an exchange")
+	flags.BoolVar(&a.replace, "replace", false, "replace a shovel of this name that has another definition")
+	return newCommand(a.addFlags(cmd), connected(a.run))
+}
+
+func (a *shovelAdd) run(c *call, args []string) error {
+	name := args[0]
+	value, err := a.definition(c, args[1], args[2], args[3:])
+	if err != nil {
+		return err
+	}
+	var old struct{ Value json.RawMessage }
+	route := shovels.in(c.vhost, name)
+	err = c.get(route, &old)
+	if err != nil && !nodeclient.HasStatus(err, http.StatusNotFound) {
+		return err
+	}
+	sentence := fmt.Sprintf("Added the shovel %q.", name)
+	if old.Value != nil {
+		differing := differingKeys(old.Value, value)
+		switch {
+		case len(differing) == 0 && !a.dryRun:
+			return c.reportStart(name, fmt.Sprintf("The shovel %q exists already, with this definition.", name))
+		case len(differing) > 0 && !a.replace:
+			return fmt.Errorf("the shovel %q exists, and differs in %s; add --replace to change it", name, strings.Join(differing, ", "))
+		}
+		sentence = fmt.Sprintf("Replaced the shovel %q, which differed in %s.", name, strings.Join(differing, ", "))
+	}
+	preview, err := c.preview(path("preview", "shovels", c.vhost, name), object{"value": value})
+	if err != nil {
+		return err
+	}
+	proceed, err := c.confirm(a.consent, preview.shovelPlan(c, fmt.Sprintf("Set the shovel %q?", name)))
+	if !proceed {
+		return err
+	}
+	err = c.do(http.MethodPut, route, object{"value": value}, nil)
+	if err != nil {
+		return err
+	}
+	return c.reportStart(name, sentence)
+}
+
+// definition returns the value of the shovel's parameter, as the node would store it.
+func (a *shovelAdd) definition(c *call, source, to string, pairs []string) (json.RawMessage, error) {
+	value, err := a.destination(c, to)
+	if err != nil {
+		return nil, err
+	}
+	value["src-uri"], err = readSecret("--from-uri", cmp.Or(a.fromURI, ownVhost))
+	if err != nil {
+		return nil, err
+	}
+	value[endKey("src", a.fromExchange)] = source
+	further, err := parsePairs(pairs, shovelKeys())
+	if err != nil {
+		return nil, err
+	}
+	for key, v := range further {
+		if _, twice := value[key]; twice {
+			return nil, usageError("%s is set by an argument or a flag of the command, and cannot also be given as KEY=VALUE", key)
+		}
+		value[key] = v
+	}
+	for _, side := range []string{"src", "dest"} {
+		if queue, has := value[side+"-queue"]; has && value[side+"-protocol"] == "amqp10" { // AMQP 1.0 has addresses instead
+			value[side+"-address"] = queue
+			delete(value, side+"-queue")
+		}
+	}
+	text, err := json.Marshal(value)
+	return meta.Parameter{Vhost: c.vhost, Value: text}.InOwnVhost().Value, err
+}
+
+func endKey(side string, isExchange bool) string {
+	if isExchange {
+		return side + "-exchange"
+	}
+	return side + "-queue"
+}
+
+// shovelKeys tells parsePairs which keys take a text, so that the routing key 404 does not become a number.
+func shovelKeys() (known []settingKey) {
+	keys, _ := shovel.Keys()
+	for _, k := range keys {
+		if k.Takes == "name" || k.Takes == "text" {
+			known = append(known, settingKey{Key: k.Name, Type: "text"})
+		}
+	}
+	return known
+}
+
+// destination returns the keys that say where the messages go.
+func (a *shovelAdd) destination(c *call, typed string) (object, error) {
+	to, err := readSecret("TO", typed)
+	if err != nil {
+		return nil, err
+	}
+	lower := strings.ToLower(to)
+	if strings.HasPrefix(lower, "http://") || strings.HasPrefix(lower, "https://") {
+		if flag := c.firstGiven(brokerFlags); flag != "" {
+			return nil, usageError("--%s does not suit a URL as TO", flag)
+		}
+		return a.endpoint(c, to)
+	}
+	if to != typed || strings.Contains(to, "://") { // as a queue's name, a secret would be there for all to see
+		return nil, usageError("TO must be a queue's name, or a URL that begins with http:// or https://; name another broker with --to-uri")
+	}
+	if flag := c.firstGiven(endpointFlags); flag != "" {
+		return nil, usageError("--%s needs a TO that begins with http:// or https://", flag)
+	}
+	uri, err := readSecret("--to-uri", cmp.Or(a.toURI, ownVhost))
+	return object{"dest-uri": uri, endKey("dest", a.toExchange): to}, err
+}
+
+// firstGiven returns the first of some flags that is on the command line, or "".
+func (c *call) firstGiven(flags []string) string {
+	if i := slices.IndexFunc(flags, c.cmd.Flags().Changed); i >= 0 {
+		return flags[i]
+	}
+	return ""
+}
+
+// endpoint returns the keys of an HTTP destination. It leaves out those that have their defaults.
+func (a *shovelAdd) endpoint(c *call, url string) (value object, err error) {
+	value = object{"dest-uri": url}
+	given := c.cmd.Flags().Changed
+	if given("concurrency") {
+		value["dest-concurrency"] = a.concurrency
+	}
+	if given("request-timeout") {
+		value["dest-timeout"] = a.timeout.Seconds()
+	}
+	if given("dead-letter-on") {
+		value["dest-dead-letter-on"] = a.deadLetterOn
+	}
+	if given("header") {
+		value["dest-headers"], err = parseRequestHeaders(a.headers)
+	}
+	if given("signing-secret") && err == nil {
+		value["dest-signing-secret"], err = readSecret("--signing-secret", a.signingSecret)
+	}
+	return value, err
+}
+
+// parseRequestHeaders reads the values of --header. A file has one header on each line. No error quotes a value.
+func parseRequestHeaders(flags []string) (map[string]string, error) {
+	headers := map[string]string{}
+	for _, flag := range flags {
+		text, err := readSecret("--header", flag)
+		if err != nil {
+			return nil, err
+		}
+		for line := range strings.Lines(text) {
+			name, value, _ := strings.Cut(line, ":")
+			value = strings.TrimSpace(value)
+			if name == "" || value == "" || strings.Contains(name, " ") {
+				return nil, usageError("a --header must have the form 'Name: value'")
+			}
+			if headers[name] != "" {
+				return nil, usageError("the header %s is given twice", name)
+			}
+			headers[name] = value
+		}
+	}
+	return headers, nil
+}
+
+// differingKeys returns the names of the members in which two JSON objects differ.
+func differingKeys(a, b json.RawMessage) []string {
+	var was, is object
+	_ = json.Unmarshal(a, &was) // an imported value may be no object, and then differs in all keys
+	_ = json.Unmarshal(b, &is)
+	keys := slices.Concat(slices.Collect(maps.Keys(was)), slices.Collect(maps.Keys(is)))
+	slices.Sort(keys)
+	return slices.DeleteFunc(slices.Compact(keys), func(key string) bool { return reflect.DeepEqual(was[key], is[key]) })
+}

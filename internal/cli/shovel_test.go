@@ -1,0 +1,125 @@
+package cli_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+const signingSecret = "whsec_aHVzaGh1c2hodXNoaHVzaGh1c2hodXNoaHVzaA=="
+
+// startWithEndpoint starts a node that may post to an endpoint, which passes on the headers of each request.
+func startWithEndpoint(t *testing.T) (n *testNode, url string, requests chan http.Header) {
+	requests = make(chan http.Header, 10)
+	endpoint := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { requests <- r.Header }))
+	t.Cleanup(endpoint.Close)
+	return startNode(t, "shovel-http-allow", endpoint.Listener.Addr().String()), endpoint.URL, requests
+}
+
+func hasNoSecret(t *testing.T, results ...result) {
+	t.Helper()
+	for _, r := range results {
+		if text := r.out + r.errOut; strings.Contains(text, "hush") || strings.Contains(text, signingSecret) {
+			t.Errorf("a secret is in:\n%s", text)
+		}
+	}
+}
+
+func TestShovel_BetweenQueues(t *testing.T) {
+	n := startNode(t)
+	contains(t, n.ok("shovel", "add", "move", "in", "out").out, "Added", "It is running")
+	contains(t, n.ok("shovel", "add", "move", "in", "out").out, "exists already")
+	n.fails("differs in dest-queue; add --replace", "shovel", "add", "move", "in", "other")
+	for range 2 {
+		contains(t, n.ok("shovel", "pause", "move", "--json").out, `"state": "paused"`)
+	}
+	contains(t, n.ok("shovel", "add", "move", "in", "other", "--replace").out, "Replaced", "It is paused")
+	n.ok("publish", "in", "hello")
+	contains(t, n.ok("shovel", "list").out, "move paused in in virtual host / other in virtual host /")
+	contains(t, n.ok("shovel", "resume", "move").out, "It is running")
+	contains(t, n.ok("consume", "other", "--count", "1").out, "hello")
+	n.ok("shovel", "delete", "move", "--dry-run")
+	for _, verb := range []string{"pause", "resume", "delete"} {
+		n.fails(`did you mean "move"?`, "shovel", verb, "movee")
+	}
+	n.ok("shovel", "delete", "move")
+	contains(t, n.ok("shovel", "list").errOut, "no shovels")
+}
+
+func TestShovel_AsksBeforeALoss(t *testing.T) {
+	n := startNode(t)
+	n.ok("shovel", "add", "far", "amq.fanout", "out", "--from-exchange", "--from-uri", "amqp://guest:guest@"+n.Addr("amqp"))
+	n.fails("misses what is published while it is paused", "shovel", "pause", "far")
+
+	n.ok("shovel", "add", "near", "amq.direct", "out", "--from-exchange", "src-exchange-key=404")
+	n.ok("shovel", "pause", "near")
+	n.ok("publish", "--exchange", "amq.direct", "404", "hello")
+	n.fails("has not yet moved 1 message", "shovel", "delete", "near")
+	n.ok("shovel", "delete", "near", "--yes")
+}
+
+func TestShovel_ToAnEndpointPrintsNoSecret(t *testing.T) {
+	n, url, requests := startWithEndpoint(t)
+	file := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte(signingSecret+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("TOKEN", "hush")
+	add := func(more ...string) []string {
+		return append([]string{"shovel", "add", "hook", "in", url + "/in?key=${TOKEN}", "--header", "Authorization: Bearer ${TOKEN}", "--signing-secret", "@" + file}, more...)
+	}
+	hasNoSecret(t,
+		n.ok(add("--dry-run", "--json")...), n.ok(add("--json")...), n.ok(add()...),
+		n.fails("has no dead-letter exchange", add("--dead-letter-on", "422", "--replace")...),
+		n.fails("the shovel is invalid: dest-concurrency", add("--concurrency", "0", "--replace")...),
+		n.fails("UNSET is empty or not set", add("--header", "X-Key: ${UNSET}")...),
+		n.fails("'Name: value'", add("--header", "Bearer hush")...),
+		n.fails("--to-exchange does not suit", add("--to-exchange")...),
+		n.fails("--to-uri", "shovel", "add", "s", "in", "amqp://app:hush@"+n.Addr("amqp")))
+	n.ok("publish", "in", "hello")
+	if h := <-requests; h.Get("Authorization") != "Bearer hush" || h.Get("Webhook-Signature") == "" {
+		t.Errorf("the request has the headers %v", h)
+	}
+	hasNoSecret(t, n.ok("shovel", "list"), n.ok("shovel", "list", "--json"))
+}
+
+func TestApply_HTTPShovel(t *testing.T) {
+	n, url, requests := startWithEndpoint(t)
+	file := filepath.Join(t.TempDir(), "hooks.yaml")
+	err := os.WriteFile(file, []byte(`
+queues:
+  - name: in
+parameters:
+  - component: shovel
+    name: hook
+    value:
+      src-uri: amqp://
+      src-queue: in
+      dest-uri: `+url+`/in?key=${TOKEN}
+      dest-concurrency: "4"
+      dest-headers: {Authorization: "Bearer ${TOKEN}", X-Version: 2}
+      dest-signing-secret: ${SECRET}
+      dest-dead-letter-on: [422, "400"]
+`), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("TOKEN", "hush")
+	t.Setenv("SECRET", signingSecret)
+	plan := n.ok("apply", file, "--dry-run")
+	contains(t, plan.out+plan.errOut, "has no dead-letter exchange")
+	hasNoSecret(t, plan, n.ok("apply", file, "--dry-run", "--json"), n.ok("apply", file, "--yes", "--json"), n.ok("export"))
+	n.ok("apply", file, "--check")
+	n.ok("publish", "in", "hello")
+	if h := <-requests; h.Get("Authorization") != "Bearer hush" || h.Get("X-Version") != "2" {
+		t.Errorf("the request has the headers %v", h)
+	}
+	t.Setenv("TOKEN", "hush-2")
+	hasNoSecret(t, n.ok("apply", file, "--dry-run"), n.ok("apply", file, "--dry-run", "--json"))
+	if n.run("", "apply", file, "--check").code != 1 {
+		t.Error("another token is no drift")
+	}
+}
