@@ -1,7 +1,10 @@
 package console
 
 import (
+	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 
 	"amqpd/test/internal/must"
@@ -67,4 +70,52 @@ func TestAccessibility_Links(t *testing.T) {
 	p.fold("Add an upstream")
 	p.says("Maximum hops")
 	check("links and their forms")
+}
+
+func TestLinks_HTTPShovelKeepsItsSecrets(t *testing.T) {
+	const secret = "whsec_aHVzaGh1c2hodXNoaHVzaGh1c2hodXNoaHVzaA=="
+	var requests atomic.Int32
+	endpoint := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if requests.Add(1) == 1 || r.Header.Get("Authorization") != "Bearer hush" {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	defer endpoint.Close()
+	url := endpoint.URL + "/orders?key=hush"
+	n := start(t, "--shovel-http-allow", endpoint.Listener.Addr().String())
+	n.queue("in")
+	n.put("in", 1, "hello")
+	p := n.asGuest()
+	p.visit("links")
+	p.fold("Add a shovel")
+	p.fill("Shovel name", "hook")
+	p.fill("Source queue", "in")
+	p.fill("Destination type", "HTTP endpoint")
+	p.fill("Endpoint URL", url)
+	p.fill("Signing secret", secret)
+	p.fill("Request headers", "Authorization: Bearer hush")
+	p.press("Add shovel")
+	p.says("Last answer: 200")
+	p.says("1 retry")
+	p.fits("links-webhook", "")
+	p.press("Pause hook")
+	p.says("hook: The shovel is paused")
+
+	p.fill("Shovel name", "hook")
+	p.says("Empty keeps the present secret")
+	p.until("no secret is shown", `!/hush|whsec_a/.test(document.body.innerHTML + [...document.querySelectorAll('input, textarea')].map((e) => e.value))`)
+	p.fits("links-webhook-paused", "")
+	p.fill("Dead-letter on", "422")
+	p.press("Add shovel")
+	p.says("has no dead-letter exchange")
+	p.press("Change shovel")
+	p.says("Shovel updated")
+	var shovel struct{ Value map[string]any }
+	n.api(http.MethodGet, at("parameters", "shovel", "/", "hook"), nil, &shovel)
+	must.Equal(t, fmt.Sprint(shovel.Value["dest-uri"], shovel.Value["dest-dead-letter-on"], shovel.Value["dest-signing-secret"]), url+"[422]"+secret)
+
+	n.put("in", 1, "again")
+	p.press("Resume hook")
+	p.says("Last answer: 200")
+	must.Equal(t, requests.Load(), 3)
 }

@@ -7,10 +7,12 @@ import { Conflict, useEdit } from '../ui/edit.js';
 import { say } from '../ui/dialog.js';
 import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { useScope } from '../ui/shell.js';
+import { EndpointFields, endpointKeys, endpointValues, isEndpoint } from './shovel-endpoint.js';
 
 /** @type {[string, string][]} */
 const ackModes = [['on-confirm', 'On confirm (safe)'], ['on-publish', 'On publish (may lose)'], ['no-ack', 'Never (may lose)']];
 const kinds = [['queue', 'Queue'], ['exchange', 'Exchange'], ['address', 'Address (AMQP 1.0)']];
+const destinationKinds = [...kinds, ['http', 'HTTP endpoint']];
 const uriHint = 'amqp://user:password@host/vhost; separate several with spaces';
 const uris = (text) => (/\s/.test(text.trim()) ? text.trim().split(/\s+/) : text.trim());
 const whole = { type: 'number', min: 0, step: 1, inputmode: 'numeric' };
@@ -29,14 +31,14 @@ const textsOf = (value, ...keys) => Object.fromEntries(keys.map((key) => [key, [
 const keptBacklog = 'Messages that wait in its queue amqpd.shovel.… are kept';
 
 /**
- * Saves a changed shovel, and first asks if the restart would discard messages.
- * @param {import('../ui/change-preview.js').Change} change @param {() => Promise<void>} save
+ * Saves a shovel, and first asks if the preview warns, as it does when a restart would discard messages.
+ * @param {import('../ui/change-preview.js').Change} change @param {() => Promise<void>} save @param {string} verb Add or Change
  * @returns {Promise<boolean>} whether it was saved
  */
-async function replaceShovel(change, save) {
+async function saveShovel(change, save, verb) {
   const preview = await previewOf(change);
   if (preview.warnings.length === 0) return save().then(() => true);
-  const question = { title: 'Change this shovel?', action: 'Change shovel', run: save };
+  const question = { title: `${verb} this shovel?`, action: `${verb} shovel`, run: save };
   return (await confirmChange(change, preview, question)).done;
 }
 
@@ -58,16 +60,16 @@ function useParameter(component, valuesOf, shown) {
   const { values: f, on } = edit;
   const store = async (value, noun) => {
     const others = Object.entries(edit.base?.value ?? {}).filter(([key]) => key !== 'reconnect-delay' && !shown.test(key));
-    const all = { ...Object.fromEntries(others), ...value, 'ack-mode': f['ack-mode'], ...numbers(f, 'reconnect-delay') };
+    const all = { ...Object.fromEntries(others), 'ack-mode': f['ack-mode'], ...value, ...numbers(f, 'reconnect-delay') };
     const save = () => edit.save(at('parameters', component, vhost, name), { value: all });
-    if (component === 'shovel' && edit.base) {
-      if (!await replaceShovel({ path: at('shovels', vhost, name), body: { value: all } }, save)) return;
+    if (component === 'shovel') {
+      if (!await saveShovel({ path: at('shovels', vhost, name), body: { value: all } }, save, edit.base ? 'Change' : 'Add')) return;
     } else await save();
     say(`${noun} ${edit.base ? 'updated' : 'added'}`);
     setName('');
     edit.restart();
   };
-  const hint = edit.base && `This name exists, and will be replaced${component === 'shovel' ? `. ${keptBacklog}` : ''}`;
+  const hint = edit.base && `This name exists, and will be replaced${edit.base.value?.['src-exchange'] === undefined ? '' : `. ${keptBacklog}`}`;
   const identity = (label) => html`
     ${scope.several && html`<${Select} label="Virtual host" value=${vhost} set=${setVhost} options=${scope.vhosts} />`}
     <${Field} label=${label} value=${name} set=${setName} required hint=${hint} wide=${!scope.several} />
@@ -76,10 +78,11 @@ function useParameter(component, valuesOf, shown) {
     <${Select} label="Acknowledge" value=${f['ack-mode']} set=${on('ack-mode')} options=${ackModes} />
     <${Field} label="Prefetch" value=${f[prefetch]} set=${on(prefetch)} placeholder="1000" ...${whole} />
     <${Field} label="Reconnect after (seconds)" value=${f['reconnect-delay']} set=${on('reconnect-delay')} placeholder="5" ...${whole} />`;
-  return { f, on, vhost, store, identity, options };
+  return { f, on, vhost, store, identity, options, old: edit.base?.value ?? {} };
 }
 
 function endValues(value, side) {
+  if (side === 'dest' && isEndpoint(value)) return { ...endValues({}, side), 'dest-kind': 'http' };
   const [kind] = kinds.find(([k]) => value[`${side}-${k}`] !== undefined) ?? kinds[0];
   const uri = textsOf(value, `${side}-uri`)[`${side}-uri`];
   return {
@@ -89,14 +92,16 @@ function endValues(value, side) {
 }
 
 const shovelValues = (value) => ({
-  ...endValues(value, 'src'), ...endValues(value, 'dest'), ...textsOf(value, 'src-prefetch-count'),
+  ...endValues(value, 'src'), ...endValues(value, 'dest'), ...endpointValues(value), ...textsOf(value, 'src-prefetch-count'),
   'src-delete-after': value['src-delete-after'] ?? 'never', headers: value['dest-add-forward-headers'] ?? false,
 });
-const shovelKeys = /^(src|dest)-(uri|queue|exchange|exchange-key|address|protocol|prefetch-count)$/;
+const shovelKeys = /^(src|dest)-(uri|queue|exchange|exchange-key|address|protocol|prefetch-count|concurrency|timeout|headers|signing-secret|dead-letter-on)$/;
 
 /** Creates or replaces a dynamic shovel. */
 export function AddShovel() {
-  const { f, on, vhost, store, identity, options } = useParameter('shovel', shovelValues, shovelKeys);
+  const { f, on, vhost, store, identity, options, old } = useParameter('shovel', shovelValues, shovelKeys);
+  const posts = f['dest-kind'] === 'http';
+  const oldEndpoint = isEndpoint(old) ? old : {};
   const here = vhost === '/' ? 'amqp://' : `amqp:///${encodeURIComponent(vhost)}`;
   const keysOf = (side) => ({
     [`${side}-uri`]: uris(f[`${side}-uri`]) || ownVhost,
@@ -104,24 +109,33 @@ export function AddShovel() {
     ...(f[`${side}-kind`] === 'address' && { [`${side}-protocol`]: 'amqp10' }),
     ...(f[`${side}-kind`] === 'exchange' && f[`${side}-key`] !== '' && { [`${side}-exchange-key`]: f[`${side}-key`] }),
   });
-  const send = () => store({
-    ...keysOf('src'), ...keysOf('dest'), ...numbers(f, 'src-prefetch-count'), 'src-delete-after': f['src-delete-after'], 'dest-add-forward-headers': f.headers,
-  }, 'Shovel');
+  const toBroker = () => ({
+    ...keysOf('dest'), ...numbers(f, 'src-prefetch-count'), 'src-delete-after': f['src-delete-after'], 'dest-add-forward-headers': f.headers,
+  });
+  // The fields for a broker are hidden then, so none of their values may stay.
+  const toEndpoint = () => ({
+    ...endpointKeys(f, oldEndpoint), 'ack-mode': 'on-confirm', 'src-delete-after': undefined, 'dest-add-forward-headers': undefined,
+  });
+  const send = () => store({ ...keysOf('src'), ...(posts ? toEndpoint() : toBroker()) }, 'Shovel');
+  const type = (side, label, choices) => html`<${Select} label=${`${label} type`} value=${f[`${side}-kind`]} set=${on(`${side}-kind`)} options=${choices} />`;
   const end = (side, label, keyHint) => html`
-    <${Field} label=${`${label} URI`} value=${f[`${side}-uri`]} set=${on(`${side}-uri`)} wide placeholder=${here} hint=${`Empty for this virtual host, or ${uriHint}`} />
-    <${Select} label=${`${label} type`} value=${f[`${side}-kind`]} set=${on(`${side}-kind`)} options=${kinds} />
     <${Field} label=${`${label} ${f[`${side}-kind`]}`} value=${f[`${side}-name`]} set=${on(`${side}-name`)} required
       hint=${f[`${side}-kind`] === 'address' && 'Such as /queues/orders'} />
-    ${f[`${side}-kind`] === 'exchange' && html`<${Field} label=${`${label} routing key`} value=${f[`${side}-key`]} set=${on(`${side}-key`)} hint=${keyHint} />`}`;
+    ${f[`${side}-kind`] === 'exchange' && html`<${Field} label=${`${label} routing key`} value=${f[`${side}-key`]} set=${on(`${side}-key`)} hint=${keyHint} />`}
+    <${Field} label=${`${label} URI`} value=${f[`${side}-uri`]} set=${on(`${side}-uri`)} wide placeholder=${here} hint=${`Empty for this virtual host, or ${uriHint}`} />`;
+  const brokerFields = () => html`
+    ${end('dest', 'Destination', 'Empty keeps each message’s own')}
+    ${options('src-prefetch-count')}
+    <${Select} label="Delete the shovel" value=${f['src-delete-after']} set=${on('src-delete-after')}
+      options=${[['never', 'Never'], ['queue-length', 'After the messages that are there now']]} />
+    <div class="wide"><${Tick} label="Record the way in the header x-shovelled" value=${f.headers} set=${on('headers')} /></div>`;
   return html`
     <${Form} send=${send} button="Add shovel" label="New shovel">
       ${identity('Shovel name')}
+      ${type('src', 'Source', kinds)}
       ${end('src', 'Source', 'The binding key; # takes everything from a topic exchange')}
-      ${end('dest', 'Destination', 'Empty keeps each message’s own')}
-      ${options('src-prefetch-count')}
-      <${Select} label="Delete the shovel" value=${f['src-delete-after']} set=${on('src-delete-after')}
-        options=${[['never', 'Never'], ['queue-length', 'After the messages that are there now']]} />
-      <div class="wide"><${Tick} label="Record the way in the header x-shovelled" value=${f.headers} set=${on('headers')} /></div>
+      ${type('dest', 'Destination', destinationKinds)}
+      ${posts ? html`<${EndpointFields} f=${f} on=${on} old=${oldEndpoint} />` : brokerFields()}
     <//>`;
 }
 

@@ -7,7 +7,7 @@ import { usePoll, refresh } from '../core/poll.js';
 import { count, rate, time } from '../core/format.js';
 import { Page, Card, Fold, Loaded, Empty, State, Note, Badge } from '../ui/parts.js';
 import { SmallTable } from '../ui/table.js';
-import { attempt, confirm, useOneAtATime } from '../ui/dialog.js';
+import { attempt, confirm, say, useOneAtATime } from '../ui/dialog.js';
 import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { useScope } from '../ui/shell.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
@@ -32,7 +32,8 @@ function resource(queue, exchange, address) {
 function endsOf({ kind, details: d }) {
   if (kind !== 'shovel') return [[resource(d.upstream_queue, d.upstream_exchange), place(d.uri)], [resource(d.queue, d.exchange), 'this cluster']];
   if (!d.src_uri) return [[], []];
-  return [[resource(d.src_queue, d.src_exchange, d.src_address), place(d.src_uri)], [resource(d.dest_queue, d.dest_exchange, d.dest_address), place(d.dest_uri)]];
+  const destination = d.dest_protocol === 'http' ? 'HTTP endpoint' : resource(d.dest_queue, d.dest_exchange, d.dest_address);
+  return [[resource(d.src_queue, d.src_exchange, d.src_address), place(d.src_uri)], [destination, place(d.dest_uri)]];
 }
 
 /** @param {string[]} lines */
@@ -51,6 +52,18 @@ const unroutable = ({ counters }) => counters.unroutable > 0 && html`
   <span class="sub" title="The destination had no queue for these messages. They were dropped, or dead-lettered at the source.">
     <${Badge} tone="warn">${count(counters.unroutable)} unroutable<//>
   </span>`;
+
+/** @param {{details: Record<string,string>, counters: Record<string,number>}} link */
+const lastAnswer = ({ details, counters }) => details.last_answer && html`
+  <span class="sub wraps last-error" title=${time(counters.last_answer_at)}>Last answer: ${details.last_answer}</span>`;
+
+/** What a link has sent again, or has set aside. @param {{counters: Record<string,number>}} link */
+function setbacks({ counters }) {
+  const retries = (counters.retries || 0) + (counters.refused || 0);
+  return html`
+    ${retries > 0 && html`<span class="sub">${count(retries)} ${retries === 1 ? 'retry' : 'retries'}</span>`}
+    ${counters.dead_lettered > 0 && html`<span class="sub"><${Badge} tone="warn">${count(counters.dead_lettered)} dead-lettered<//></span>`}`;
+}
 
 // useRates returns each link's messages per second between the last two responses.
 function useRates(links) {
@@ -71,7 +84,7 @@ function useRates(links) {
 export function Links() {
   const { vhost } = useScope();
   return html`
-    <${Page} title="Links" lead="Shovels and federation links move messages between brokers, or between virtual hosts.">
+    <${Page} title="Links" lead="Shovels and federation links move messages between brokers or virtual hosts. A shovel can also post them to a webhook.">
       ${may.monitor() ? html`<${Running} vhost=${vhost} />` : html`<${Note}>The state of links is shown to users with the tag monitoring or administrator.<//>`}
       ${may.makePolicies() && html`
         <${Fold} id="add-shovel" title="Add a shovel" open=${false}><${AddShovel} /><//>
@@ -89,9 +102,9 @@ function Running({ vhost }) {
     several && { id: 'vhost', label: 'Virtual host', by: (l) => l.vhost || '', cell: (l) => l.vhost },
     { id: 'from', label: 'From', cell: (l) => twoLines(endsOf(l)[0]) },
     { id: 'to', label: 'To', cell: (l) => twoLines(endsOf(l)[1]) },
-    { id: 'state', label: 'State and last error', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />${l.error && lastError(l)}` },
+    { id: 'state', label: 'State and last error', by: stateOf, cell: (l) => html`<${State} state=${stateOf(l)} />${l.error && lastError(l)}${lastAnswer(l)}` },
     { id: 'rate', label: 'Rate', num: true, by: (l) => rates.get(keyOf(l)) || 0, cell: (l) => rate(rates.get(keyOf(l))) },
-    { id: 'moved', label: 'Moved', num: true, by: moved, cell: (l) => html`${count(moved(l))}${unroutable(l)}` },
+    { id: 'moved', label: 'Moved', num: true, by: moved, cell: (l) => html`${count(moved(l))}${setbacks(l)}${unroutable(l)}` },
     may.makePolicies() && { id: 'act', label: '', act: true, cell: (l) => !l.static && html`<${Actions} link=${l} />` },
   ].filter(Boolean);
   return html`
@@ -116,8 +129,26 @@ function Actions({ link }) {
     title: 'Delete this shovel?', text: `The shovel “${name}” stops. The queues and exchanges that it connects stay.`,
     action: 'Delete shovel', run: () => del(path), next: refresh,
   })));
+  const isPaused = link.state === 'paused';
+  const pause = async () => {
+    const change = { path: at('shovels', vhost, name, 'pause') };
+    const preview = await previewOf(change);
+    const run = () => request('PUT', `${path}/pause`);
+    if (preview.warnings.length > 0) {
+      await confirmChange(change, preview, { title: 'Pause this shovel?', action: 'Pause shovel', run, said: 'Shovel paused' });
+    } else {
+      await run();
+      say('Shovel paused');
+    }
+  };
+  const toggle = useOneAtATime(async () => {
+    await (isPaused ? attempt(() => request('PUT', `${path}/resume`), 'Shovel resumed') : attempt(pause));
+    refresh();
+  });
+  const verb = isPaused ? 'Resume' : 'Pause';
   return html`
-    <button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>
+    ${isShovel(link) && html`<button type="button" class="btn small" aria-label=${`${verb} ${name}`} onClick=${toggle}>${verb}</button>`}
+    ${!(isShovel(link) && isPaused) && html`<button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>`}
     ${isShovel(link) && html`<button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`}`;
 }
 

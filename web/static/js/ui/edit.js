@@ -66,14 +66,14 @@ const settingsOf = (object) => ({
   ...(typeof object.value === 'object' ? object.value : { value: object.value }),
 });
 
-// changesOf says what differs between two states of an object. It shows no password, and no URI that may hold one.
+// changesOf says what differs between two states of an object. It shows no password, and no URI or header that may hold one.
 function changesOf(before, now) {
   if (!now) return ['It has been deleted.'];
   if (!before) return ['It has been created.'];
   const [was, is] = [settingsOf(before), settingsOf(now)];
   const text = (value) => JSON.stringify(value) ?? 'not set';
   const lines = Object.keys({ ...was, ...is }).filter((name) => text(was[name]) !== text(is[name]))
-    .map((name) => (name.endsWith('uri') ? `${name} has changed` : `${name}: ${text(was[name])} → ${text(is[name])}`));
+    .map((name) => (/(uri|secret|dest-headers)$/.test(name) ? `${name} has changed` : `${name}: ${text(was[name])} → ${text(is[name])}`));
   return before.password_hash === now.password_hash ? lines : [...lines, 'The password has changed.'];
 }
 
