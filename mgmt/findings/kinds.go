@@ -44,13 +44,16 @@ var (
 
 // The kinds that are about disk use, quotas, links and routing.
 var (
-	kindQuota         = kind("quota", "vhost", 105, "Virtual hosts at their quota", "quota")
-	kindFilling       = kind("disk_filling", "disk", 104, "Disks that fill up", "filling")
-	kindThrottled     = kind("throttled", "vhost", 103, "Slowed virtual hosts", "slowed")
-	kindUserThrottled = kind("user_throttled", "user", 102, "Slowed users", "slowed")
-	kindFlood         = kind("flood", "vhost", 101, "Dominant virtual hosts", "dominant")
-	kindLink          = kind("link", "link", 77, "Links that move no messages", "stopped")
-	kindUnroutable    = kind("unroutable", "exchange", 48, "Unroutable messages", "unroutable")
+	kindQuota          = kind("quota", "vhost", 105, "Virtual hosts at their quota", "quota")
+	kindFilling        = kind("disk_filling", "disk", 104, "Disks that fill up", "filling")
+	kindThrottled      = kind("throttled", "vhost", 103, "Slowed virtual hosts", "slowed")
+	kindUserThrottled  = kind("user_throttled", "user", 102, "Slowed users", "slowed")
+	kindFlood          = kind("flood", "vhost", 101, "Dominant virtual hosts", "dominant")
+	kindLink           = kind("link", "link", 77, "Links that move no messages", "stopped")
+	kindEndpoint       = kind("shovel_endpoint", "link", 77, "Endpoints that take no messages", "refused")
+	kindFailingMessage = kind("shovel_message", "link", 77, "Messages that an endpoint keeps refusing", "message fails")
+	kindShovelPaused   = kind("shovel_paused", "link", 76, "Paused shovels", "paused")
+	kindUnroutable     = kind("unroutable", "exchange", 48, "Unroutable messages", "unroutable")
 )
 
 // The kinds that are about queues.

@@ -1,0 +1,46 @@
+package findings
+
+import (
+	"fmt"
+	"strings"
+)
+
+// failingAttempts is how often a message of an HTTP shovel must have failed before that is a finding. With the shovel's
+// pauses, that takes about eight seconds.
+const failingAttempts = 5
+
+// ofEndpoint returns the finding of a running HTTP shovel whose endpoint does not take its messages, or nil.
+func ofEndpoint(l *Link) *Finding {
+	if l.State != "running" || l.Paused || l.Details["dest_protocol"] != "http" {
+		return nil
+	}
+	if l.Blocked != "" {
+		return kindEndpoint.found(Critical, "The shovel moves no messages: "+l.Blocked,
+			"Its messages wait in the queue, and the shovel keeps trying. Check that the endpoint runs, that this node can reach it, and that it answers within dest-timeout.")
+	}
+	attempts, answer := l.Counters["failing_attempts"], l.Details["failing_answer"]
+	if attempts < failingAttempts {
+		return nil
+	}
+	failure := fmt.Sprintf("the message %s has failed %s, last with %s", quoted(l.Details["failing_message_id"]), plural(attempts, "time"), answer)
+	if remedy := remedyForRefusal(answer); remedy != "" {
+		return kindEndpoint.found(Critical, "The endpoint refuses the shovel: "+failure, remedy+" The messages wait in the queue, and the shovel keeps trying.")
+	}
+	return kindFailingMessage.found(Warning, "The endpoint does not accept a message: "+failure,
+		"The shovel keeps trying, and with a concurrency of 1 all later messages wait. Fix the endpoint. Or give the queue a dead-letter queue, "+
+			"and either set a delivery limit or list this status in the shovel's dest-dead-letter-on.")
+}
+
+// remedyForRefusal returns the advice for an answer that is usually about the shovel and not about one message, or else "".
+func remedyForRefusal(answer string) string {
+	status, _, _ := strings.Cut(answer, " ")
+	switch {
+	case status == "401", status == "403", status == "407":
+		return "Check the token in the shovel's dest-headers, and its dest-signing-secret."
+	case status == "404", status == "405", status == "410":
+		return "Check the URL in the shovel's dest-uri, and that it takes a POST."
+	case strings.HasPrefix(status, "3"):
+		return "A shovel follows no redirect, so put the final URL into its dest-uri."
+	}
+	return ""
+}
