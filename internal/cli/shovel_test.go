@@ -90,6 +90,7 @@ func TestApply_HTTPShovel(t *testing.T) {
 	n, url, requests := startWithEndpoint(t)
 	file := filepath.Join(t.TempDir(), "hooks.yaml")
 	err := os.WriteFile(file, []byte(`
+name: hooks
 queues:
   - name: in
 parameters:
