@@ -48,8 +48,8 @@ func overwriteSecrets(words [][]byte) {
 }
 
 // isSecretOption reports whether a word names an option whose value is a secret. Erlang's options, which rabbitmq-server
-// takes, look like -setcookie VALUE or -rabbit default_pass VALUE.
+// takes, look like -setcookie VALUE or -rabbit default_pass VALUE. The --header of a shovel usually holds a token.
 func isSecretOption(word string) bool {
 	key, isFlag := strings.CutPrefix(word, "--")
-	return (isFlag && config.IsSecret(key)) || (strings.ContainsAny(word, "-_") && passwords.IsName(word))
+	return (isFlag && (key == "header" || config.IsSecret(key))) || (strings.ContainsAny(word, "-_") && passwords.IsName(word))
 }

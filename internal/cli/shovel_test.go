@@ -90,7 +90,6 @@ func TestApply_HTTPShovel(t *testing.T) {
 	n, url, requests := startWithEndpoint(t)
 	file := filepath.Join(t.TempDir(), "hooks.yaml")
 	err := os.WriteFile(file, []byte(`
-name: hooks
 queues:
   - name: in
 parameters:
@@ -110,17 +109,18 @@ parameters:
 	}
 	t.Setenv("TOKEN", "hush")
 	t.Setenv("SECRET", signingSecret)
-	plan := n.ok("apply", file, "--dry-run")
+	plan := n.ok("apply", file, "--name=hooks", "--dry-run")
 	contains(t, plan.out+plan.errOut, "has no dead-letter exchange")
-	hasNoSecret(t, plan, n.ok("apply", file, "--dry-run", "--json"), n.ok("apply", file, "--yes", "--json"), n.ok("export"))
-	n.ok("apply", file, "--check")
+	hasNoSecret(t, plan, n.ok("apply", file, "--name=hooks", "--dry-run", "--json"))
+	hasNoSecret(t, n.ok("apply", file, "--name=hooks", "--yes", "--json"), n.ok("export"))
+	n.ok("apply", file, "--name=hooks", "--check")
 	n.ok("publish", "in", "hello")
 	if h := <-requests; h.Get("Authorization") != "Bearer hush" || h.Get("X-Version") != "2" {
 		t.Errorf("the request has the headers %v", h)
 	}
 	t.Setenv("TOKEN", "hush-2")
-	hasNoSecret(t, n.ok("apply", file, "--dry-run"), n.ok("apply", file, "--dry-run", "--json"))
-	if n.run("", "apply", file, "--check").code != 1 {
+	hasNoSecret(t, n.ok("apply", file, "--name=hooks", "--dry-run"), n.ok("apply", file, "--name=hooks", "--dry-run", "--json"))
+	if n.run("", "apply", file, "--name=hooks", "--check").code != 1 {
 		t.Error("another token is no drift")
 	}
 }

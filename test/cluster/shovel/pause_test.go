@@ -1,7 +1,9 @@
 package shovel
 
 import (
+	"bytes"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"amqpd/test/internal/must"
@@ -62,9 +64,10 @@ func TestPause_LastsThroughAFailover(t *testing.T) {
 	owner := s.awaitPaused("s").Node
 	s.send("", "s.in", 0, 10)
 	for i, n := range nodes {
-		if n.Name == owner {
+		if bytes.Contains(n.Ask("GET", "/api/overview?columns=node", ""), []byte(strconv.Quote(owner))) {
 			n.Kill()
 			s = site{nodes[(i+1)%len(nodes)], t}
+			break
 		}
 	}
 	s.awaitStatus("s", "is paused on another node", func(st shovelStatus) bool { return st.State == "paused" && st.Node != owner })

@@ -147,9 +147,11 @@ function Actions({ link }) {
   });
   const verb = isPaused ? 'Resume' : 'Pause';
   return html`
-    ${isShovel(link) && html`<button type="button" class="btn small" aria-label=${`${verb} ${name}`} onClick=${toggle}>${verb}</button>`}
-    ${!(isShovel(link) && isPaused) && html`<button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>`}
-    ${isShovel(link) && html`<button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`}`;
+    <div class="row own-line">
+      ${isShovel(link) && html`<button type="button" class="btn small" aria-label=${`${verb} ${name}`} onClick=${toggle}>${verb}</button>`}
+      ${!(isShovel(link) && isPaused) && html`<button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>`}
+      ${isShovel(link) && html`<button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`}
+    </div>`;
 }
 
 function Upstreams({ vhost }) {
