@@ -20,6 +20,7 @@ const module = "amqpd/"
 var testModules = []string{
 	"pgregory.net/rapid", "go.uber.org/goleak", "github.com/rabbitmq/amqp091-go", "github.com/anishathalye/porcupine",
 	"github.com/spf13/pflag", "github.com/pires/go-proxyproto", "github.com/youmark/pkcs8", "golang.org/x/text",
+	"github.com/standard-webhooks/standard-webhooks/libraries",
 }
 
 // ban forbids a package some imports that its layer would allow.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/internal/amqpclient"
 	"amqpd/internal/plumbing/passwords"
 )
 
@@ -53,6 +54,9 @@ func (c *call) parameterText(value json.RawMessage) string {
 	decoder := json.NewDecoder(bytes.NewReader(value))
 	decoder.UseNumber()
 	_ = decoder.Decode(&decoded) // the node sends only valid JSON
+	if object, is := decoded.(map[string]any); is {
+		decoded = amqpclient.MaskEndpointSecrets(object, passwords.Mask)
+	}
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)
 	encoder.SetEscapeHTML(false)

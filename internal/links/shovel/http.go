@@ -148,9 +148,8 @@ func (r *run) deadLettering(d *amqpclient.Delivery) deadLettering {
 	if settings.HasDeadLetterKey {
 		key, headers = settings.DeadLetterKey, headers.Without("CC")
 	}
-	steps, _ := r.b.ExplainRouting(vhost, settings.DeadLetterExchange, key, headers) // there are none if the exchange is missing
-	for _, step := range steps {
-		source.reachesQueue = source.reachesQueue || slices.ContainsFunc(step.Matches, func(m exchange.Match) bool { return m.Kind == exchange.ToQueue })
-	}
+	steps, _ := r.b.ExplainRouting(vhost, settings.DeadLetterExchange, key, headers)                      // there are none if the exchange is missing
+	isOtherQueue := func(m exchange.Match) bool { return m.Kind == exchange.ToQueue && m.Name != q.Name } // or it would circle without a pause
+	source.reachesQueue = slices.ContainsFunc(steps, func(s exchange.Step) bool { return slices.ContainsFunc(s.Matches, isOtherQueue) })
 	return source
 }

@@ -44,7 +44,7 @@ type deadLettering struct {
 	deliveryLimit int64 // negative for none
 }
 
-// posting is a message that the poster holds. Only its own goroutine changes it, and does so under poster.mu.
+// posting is a message that the poster holds. Only its own goroutine changes it, under poster.mu if the status shows the field.
 type posting struct {
 	*amqpclient.Delivery
 	id       string

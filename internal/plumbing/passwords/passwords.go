@@ -3,8 +3,8 @@ package passwords
 
 import "regexp"
 
-// mask stands for a password.
-const mask = "********"
+// Mask stands for a password.
+const Mask = "********"
 
 var (
 	// secretName matches the names of fields and options whose value is a secret.
@@ -40,7 +40,7 @@ func Hide(value any) any {
 		for _, place := range places {
 			value = place.ReplaceAllStringFunc(value, func(found string) string {
 				match := place.FindStringSubmatchIndex(found)
-				return found[:match[2]] + mask + found[match[3]:]
+				return found[:match[2]] + Mask + found[match[3]:]
 			})
 		}
 		return value
@@ -51,7 +51,7 @@ func Hide(value any) any {
 	case map[string]any:
 		for name := range value {
 			if IsName(name) {
-				value[name] = mask
+				value[name] = Mask
 			} else {
 				value[name] = Hide(value[name])
 			}

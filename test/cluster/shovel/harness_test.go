@@ -53,6 +53,14 @@ type shovelStatus struct {
 	DestURI                         string `json:"dest_uri"`
 	Pending, Forwarded              int
 	Refused, Unroutable             int
+
+	// Only an HTTP shovel has these.
+	LastAnswer   string `json:"last_answer"`
+	DeadLettered int    `json:"dead_lettered"`
+	Failing      struct {
+		Attempts int
+		Answer   string
+	}
 }
 
 // status returns a shovel's status, whose Name is empty if there is no such shovel.
