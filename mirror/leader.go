@@ -35,11 +35,11 @@ type Leader struct {
 	// deliveries, once all awaited mirrors have acknowledged it.
 	inherited, horizon uint64
 	// exact means that the entries below inherited have the redelivered flag if they need it. See Spare.
-	exact bool
-	firstEpoch         uint32 // the epoch in which this node became the leader
-	held               int64  // when deliveries began to wait for the current horizon; 0 if they are not waiting
-	pace               pace
-	departed           uint64 // core.Departed at the last check
+	exact      bool
+	firstEpoch uint32 // the epoch in which this node became the leader
+	held       int64  // when deliveries began to wait for the current horizon; 0 if they are not waiting
+	pace       pace
+	departed   uint64 // core.Departed at the last check
 
 	// The entries from requeuedFrom up to next only replace messages that were requeued; see isUrgent.
 	requeuedFrom, next uint64
