@@ -47,6 +47,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 		"exchange list": "", "exchange show": "x", "exchange declare": "x", "exchange bind": "x q key", "exchange unbind": "x q key --dry-run",
 		"exchange delete": "x --dry-run",
 		"policy list":     "", "policy set": "p . max-length=5 --dry-run", "policy delete": "p --dry-run",
+		"shovel list": "", "shovel add": "s from to", "shovel pause": "s", "shovel resume": "s", "shovel delete": "s --dry-run",
 		"node list": "", "node drain": "one@localhost --dry-run", "node resume": "one@localhost", "node remove": "one@localhost --dry-run",
 		"standby run": "copy", "standby status": t.TempDir(), "standby promote": "copy --dry-run", "standby switch": "copy --dry-run",
 		"standby recover": "copy --dry-run",
@@ -57,6 +58,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 	}
 	n.api(http.MethodPost, "/api/exchanges/%2F/amq.default/publish", object{"routing_key": "q", "payload": "m", "payload_encoding": "string", "properties": object{}}, nil)
 	n.ok("backup", archive)
+	n.ok("shovel", "add", "s", "from", "to")
 	eachCommand(cli.Commands(), func(words string, cmd *cobra.Command) {
 		if cmd.Parent() != nil && cmd.Parent().Name() == "context" { // these take no common flags
 			return

@@ -117,8 +117,8 @@ func shovelDeleteCommand() *cobra.Command {
 	return newCommand(k.addFlags(&cobra.Command{
 		Use:   "delete SHOVEL",
 		Short: "Delete a shovel",
-		Long: "Delete a shovel. The queues and exchanges that it connects stay. A shovel from an exchange has a queue\n" +
-			"of its own, which is deleted with it. If messages would be lost, the command asks.",
+		Long: "Delete a shovel. The queues and exchanges that it connects stay. A shovel from an exchange has\n" +
+			"a queue of its own, which is deleted with it. If messages would be lost, the command asks.",
 		Example: `  amqpd shovel delete hook`,
 	}), connected(k.deleteShovel))
 }

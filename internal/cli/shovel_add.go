@@ -49,8 +49,8 @@ func shovelAddCommand() *cobra.Command {
 		Use:   "add NAME SOURCE TO [KEY=VALUE...]",
 		Short: "Create a shovel from a queue to a URL, a queue or an exchange",
 		Long: `Create a shovel that moves the messages of the queue SOURCE to TO. If TO begins with http:// or
-https://, the shovel posts each message there, and the setting shovel-http-allow must list that host.
-Otherwise TO is a queue. "amqpd help reference/shovels-and-federation" lists the further keys.
+https://, the shovel posts each message there, and the setting shovel-http-allow must list that
+host. Otherwise TO is a queue. "amqpd help reference/shovels-and-federation" lists further keys.
 
 Keep secrets off the command line: in a URL, a URI, a header or the signing secret, write '${NAME}'
 in single quotes for an environment variable, or give @FILE in place of the whole value.`,

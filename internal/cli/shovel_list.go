@@ -16,7 +16,7 @@ func shovelListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List shovels, with their state and the endpoint's last answer",
-		Long:  "List shovels. The counts begin at 0 whenever a shovel is changed, restarted, resumed or moved to another node.",
+		Long:  "List shovels. The counts begin at 0 whenever a shovel is changed, restarted, resumed or moved.",
 		Example: `  amqpd shovel list
   amqpd shovel list --all-vhosts --json`,
 	}

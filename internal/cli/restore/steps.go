@@ -157,9 +157,20 @@ func (x *restoration) loadQueues() error {
 	})
 }
 
-// restoreRecords tells the target which objects amqpd apply owns, which queues have had a consumer, and which shovels are paused.
+// restoreRecords tells the target which objects amqpd apply owns, and which queues have had a consumer.
 func (x *restoration) restoreRecords() error {
-	records := slices.DeleteFunc(x.records, func(r meta.ArchivedRecord) bool { return !x.restoresDefinitions() && !x.isWanted(r.Vhost, r.Attended) })
+	return x.postRecords(func(r meta.ArchivedRecord) bool {
+		return r.PausedShovel == "" && (x.restoresDefinitions() || x.isWanted(r.Vhost, r.Attended))
+	})
+}
+
+// restorePauses pauses the shovels that an operator had paused. The target must have the shovels by now.
+func (x *restoration) restorePauses() error {
+	return x.postRecords(func(r meta.ArchivedRecord) bool { return r.PausedShovel != "" })
+}
+
+func (x *restoration) postRecords(isDue func(meta.ArchivedRecord) bool) error {
+	records := slices.DeleteFunc(slices.Clone(x.records), func(r meta.ArchivedRecord) bool { return !isDue(r) })
 	for len(records) > 0 {
 		n, size := 1, len(records[0].Owned)
 		for n < min(len(records), itemsPerRequest) && size+len(records[n].Owned) < maxRequest/2 {
@@ -183,6 +194,9 @@ func (x *restoration) end(d stagedDefinitions) error {
 	}
 	if x.restoresDefinitions() {
 		last, err := x.importLate(d)
+		if err == nil {
+			err = x.restorePauses()
+		}
 		if err != nil {
 			return err
 		}
