@@ -96,7 +96,7 @@ parameters:
   - component: shovel
     name: hook
     value:
-      src-uri: amqp://
+      src-uri: amqp://?own_vhost=true
       src-queue: in
       dest-uri: `+url+`/in?key=${TOKEN}
       dest-concurrency: "4"

@@ -221,7 +221,7 @@ func (b *Broker) completed(o, old Object) (Object, error) {
 	case document.Vhosts:
 		o.fill(old.Fields)
 	case document.Parameters:
-		return unmasked(o, old)
+		return unmasked(o.inOwnVhost(), old)
 	case document.Queues:
 		// A queue that is older than the default type of its virtual host is classic, and RabbitMQ's exports do not say so.
 		if old.Text("type") == "classic" {
@@ -248,6 +248,18 @@ func (b *Broker) completed(o, old Object) (Object, error) {
 		o.fill(Table{"password_hash": "", "hashing_algorithm": meta.HashSHA256})
 	}
 	return o, nil
+}
+
+// inOwnVhost returns a parameter with its URIs as the broker stores them; see meta.Parameter.InOwnVhost. Without that, a URI with
+// own_vhost=true would differ from the stored one in every run.
+func (o Object) inOwnVhost() Object {
+	return o.with("value", mapLeaves(o.Fields["value"], func(leaf any) any {
+		if uri, isText := leaf.(string); isText {
+			stored := meta.Parameter{Vhost: o.Vhost(), Value: []byte(`"` + uri + `"`)}.InOwnVhost().Value
+			return string(stored[1 : len(stored)-1])
+		}
+		return leaf
+	}))
 }
 
 // checkSpelling refuses a new argument or policy key that is nearly one of the broker's. The broker accepts any argument, so
