@@ -107,8 +107,10 @@ func formatShovelEnd(uri, name string, exchange *string) string {
 		name = "exchange " + cmp.Or(*exchange, "(default)")
 	}
 	place := uri
-	if vhost, isLocal := strings.CutPrefix(uri, "amqp:///"); isLocal || uri == "amqp://" {
+	if vhost, isLocal := strings.CutPrefix(uri, "amqp:///"); isLocal {
 		place = "virtual host " + cmp.Or(strings.ReplaceAll(vhost, "%2F", "/"), "/")
+	} else if uri == "amqp://" {
+		place = "virtual host /"
 	}
 	if name == "" {
 		return cmp.Or(place, "-")

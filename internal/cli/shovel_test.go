@@ -49,6 +49,22 @@ func TestShovel_BetweenQueues(t *testing.T) {
 	contains(t, n.ok("shovel", "list").errOut, "no shovels")
 }
 
+func TestShovel_NamesAQueueThatDoesNotExist(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "orders")
+	for _, c := range []struct{ source, to, missing string }{
+		{"ordrs", "orders", "ordrs"},
+		{"orders", "example.com/orders", "example.com/orders"},
+	} {
+		r := n.ok("shovel", "add", "s", c.source, c.to, "--dry-run")
+		text := r.out + r.errOut
+		contains(t, text, "The queue “"+c.missing+"” does not exist yet")
+		if strings.Count(text, "does not exist") != 1 {
+			t.Errorf("only one queue is missing, but the plan is:\n%s", text)
+		}
+	}
+}
+
 func TestShovel_AsksBeforeALoss(t *testing.T) {
 	n := startNode(t)
 	n.ok("shovel", "add", "far", "amq.fanout", "out", "--from-exchange", "--from-uri", "amqp://guest:guest@"+n.Addr("amqp"))
@@ -111,6 +127,9 @@ parameters:
 	t.Setenv("SECRET", signingSecret)
 	plan := n.ok("apply", file, "--name=hooks", "--dry-run")
 	contains(t, plan.out+plan.errOut, "has no dead-letter exchange")
+	if strings.Contains(plan.out+plan.errOut, "does not exist") {
+		t.Errorf("the plan misses the queue that the file declares:\n%s%s", plan.out, plan.errOut)
+	}
 	hasNoSecret(t, plan, n.ok("apply", file, "--name=hooks", "--dry-run", "--json"))
 	hasNoSecret(t, n.ok("apply", file, "--name=hooks", "--yes", "--json"), n.ok("export"))
 	n.ok("apply", file, "--name=hooks", "--check")
@@ -118,6 +137,7 @@ parameters:
 	if h := <-requests; h.Get("Authorization") != "Bearer hush" || h.Get("X-Version") != "2" {
 		t.Errorf("the request has the headers %v", h)
 	}
+	contains(t, n.ok("shovel", "list").out, "in in virtual host / "+url)
 	t.Setenv("TOKEN", "hush-2")
 	hasNoSecret(t, n.ok("apply", file, "--name=hooks", "--dry-run"), n.ok("apply", file, "--name=hooks", "--dry-run", "--json"))
 	if n.run("", "apply", file, "--name=hooks", "--check").code != 1 {

@@ -102,6 +102,13 @@ func (p *Preview) startedShovels() (sentences []string) {
 		}
 		summary, err := shovel.Summarise(s)
 		text := fmt.Sprintf("The shovel %s will at once move messages from %s to %s.", quoted(s.Name), summary.From, summary.To)
+		// A shovel declares a missing queue, so with a mistyped name it would run without any sign of trouble.
+		// The user may have no right to know the queues of another virtual host.
+		for _, q := range summary.LocalQueues {
+			if _, exists := p.change.After.Queue(q.Vhost, q.Name); !exists && q.Vhost == s.Vhost {
+				text += fmt.Sprintf(" The queue %s does not exist yet.", quoted(q.Name))
+			}
+		}
 		if err != nil {
 			text = fmt.Sprintf("The shovel %s will not run: %v.", quoted(s.Name), err)
 		}

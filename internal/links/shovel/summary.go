@@ -14,6 +14,8 @@ type Summary struct {
 	ExclusiveBacklog bool
 	// DeadLettersFrom is the source of an HTTP shovel with dest-dead-letter-on, as the shovel would declare it, or else nil.
 	DeadLettersFrom *meta.Queue
+	// LocalQueues has the virtual host and the name of each end that is a queue of this cluster.
+	LocalQueues []*meta.Queue
 }
 
 // Summarise describes the shovel of a parameter, or says why that shovel cannot run.
@@ -27,14 +29,27 @@ func Summarise(p *meta.Parameter) (Summary, error) {
 		return Summary{}, errors.New(inWords(err))
 	}
 	if d.http != nil {
-		s := Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown}
+		s := Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown, LocalQueues: localQueues(&d.src)}
 		if len(d.http.deadLetterOn) > 0 {
 			s.DeadLettersFrom = &meta.Queue{Vhost: d.src.uris[0].Vhost, Name: *d.src.queue, Durable: true, Arguments: d.src.queueArgs}
 		}
 		return s, nil
 	}
 	c := config{definition: d, parameter: p}
-	return Summary{From: d.src.inWords(), To: d.dest.inWords(), ExclusiveBacklog: c.hasExclusiveBacklog()}, nil
+	return Summary{
+		From: d.src.inWords(), To: d.dest.inWords(),
+		ExclusiveBacklog: c.hasExclusiveBacklog(), LocalQueues: localQueues(&d.src, &d.dest),
+	}, nil
+}
+
+// localQueues returns the queues of the ends whose only URI names this cluster.
+func localQueues(ends ...*end) (queues []*meta.Queue) {
+	for _, e := range ends {
+		if e.queue != nil && *e.queue != "" && len(e.uris) == 1 && e.uris[0].Local() {
+			queues = append(queues, &meta.Queue{Vhost: e.uris[0].Vhost, Name: *e.queue})
+		}
+	}
+	return queues
 }
 
 // inWords names the end and its brokers.
