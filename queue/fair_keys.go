@@ -1,7 +1,6 @@
 package queue
 
 import (
-	"cmp"
 	container "container/heap"
 	"maps"
 	"slices"
@@ -23,6 +22,7 @@ type fairTable struct {
 	most    int                 // the largest size of the map, which Go never shrinks
 	ranking keyHeap             // the keys that may deliver: by their unacknowledged messages, then by ticket
 	resting keyHeap             // the keys that wait for their rate: by pace
+	sizes   keySizes            // the keys that have messages
 	tickets int64               // the last ticket
 	turn    uint64              // the lined message that is ready, or 0
 }
@@ -36,6 +36,9 @@ type fairKey struct {
 	pace    pace
 	heap    *keyHeap // the one that has this key, or nil
 	index   int      // in heap
+
+	size      int // the number of messages that the table's sizes have for the key
+	sizeIndex int // in those sizes, unless size is 0
 }
 
 // keyPool spares a queue that keeps up with its publishers an allocation for each message.
@@ -69,6 +72,7 @@ func (f *fairTable) served(k *fairKey, now int64) {
 
 // rank moves a key that has changed to its place, or forgets it.
 func (f *fairTable) rank(k *fairKey, now int64) {
+	f.sizes.update(k)
 	switch {
 	case !k.pace.allows(now):
 		f.resting.put(k, int64(k.pace))
@@ -90,6 +94,7 @@ func (f *fairTable) forget(k *fairKey) {
 		maps.Copy(smaller, f.keys)
 		f.keys, f.most = smaller, len(smaller)
 		f.ranking, f.resting = slices.Clone(f.ranking), slices.Clone(f.resting)
+		f.sizes = slices.Clone(f.sizes)
 	}
 }
 
@@ -149,7 +154,7 @@ func (f *fairTable) first(n int) []*fairKey {
 // bytes estimates the memory of the table, whose keys have so many lined messages.
 func (f *fairTable) bytes(lined int) int {
 	const perSlot, perMessage = 32, 12
-	return f.most*perSlot + len(f.keys)*int(unsafe.Sizeof(fairKey{})+unsafe.Sizeof(rankedKey{})) + lined*perMessage
+	return f.most*perSlot + len(f.keys)*int(unsafe.Sizeof(fairKey{})+unsafe.Sizeof(rankedKey{})+unsafe.Sizeof(sizedKey{})) + lined*perMessage
 }
 
 // rankedKey repeats what orders a key, so that comparisons stay within the heap's memory.
@@ -275,9 +280,4 @@ func (l *keyLine) first(n int) []uint64 {
 	slices.Sort(seqs)
 	seqs = slices.Compact(seqs)
 	return seqs[:min(n, len(seqs))]
-}
-
-// byLength orders keys by their number of messages, the largest first. The ticket makes the order independent of a map's.
-func byLength(a, b *fairKey) int {
-	return cmp.Or(cmp.Compare(b.line.length+b.unacked, a.line.length+a.unacked), cmp.Compare(a.ticket, b.ticket))
 }

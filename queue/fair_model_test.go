@@ -105,6 +105,26 @@ func (r *turnsRun) compare() {
 	if r.next() != nil && slices.ContainsFunc(r.consumers, (*Consumer).HasRoom) {
 		r.t.Fatalf("a consumer has room, and %+v may deliver", r.next())
 	}
+	r.compareLargest()
+}
+
+// compareLargest checks LargestKeys against a sorted list of all keys.
+func (r *turnsRun) compareLargest() {
+	const shown = 10
+	var want []KeyStats
+	for hash, k := range r.keys {
+		if len(k.queued)+k.held > 0 {
+			want = append(want, KeyStats{Hash: hash, Ready: len(k.queued), Unacked: k.held})
+		}
+	}
+	slices.SortFunc(want, func(a, b KeyStats) int {
+		return cmp.Or(cmp.Compare(b.Ready+b.Unacked, a.Ready+a.Unacked), cmp.Compare(a.Hash, b.Hash))
+	})
+	want = want[:min(shown, len(want))]
+	got := r.LargestKeys(shown)
+	if !slices.EqualFunc(got, want, func(a, b KeyStats) bool { return a.Hash == b.Hash && a.Ready == b.Ready && a.Unacked == b.Unacked }) {
+		r.t.Fatalf("the largest keys are %+v, want %+v", got, want)
+	}
 }
 
 func TestFair_AgainstAModel(t *testing.T) {

@@ -15,22 +15,15 @@ type KeyStats struct {
 	Oldest store.Entry
 }
 
-// LargestKeys returns up to n keys of a fair queue, those with the most ready and unacknowledged messages first. It visits all keys.
+// LargestKeys returns up to n keys of a fair queue, those with the most ready and unacknowledged messages first.
 func (q *Queue) LargestKeys(n int) []KeyStats {
 	if !q.isFair() || n <= 0 {
 		return nil
 	}
-	var largest []*fairKey
-	for _, k := range q.tables.fair.keys {
-		if k.line.length+k.unacked == 0 || (len(largest) == n && byLength(k, largest[n-1]) > 0) {
-			continue
-		}
-		at, _ := slices.BinarySearchFunc(largest, k, byLength)
-		largest = slices.Insert(largest, at, k)
-		largest = largest[:min(len(largest), n)]
-	}
+	largest := q.tables.fair.sizes.largest(n)
 	stats := make([]KeyStats, len(largest))
-	for i, k := range largest {
+	for i, sized := range largest {
+		k := sized.key
 		stats[i] = KeyStats{Hash: k.hash, Ready: k.line.length, Unacked: k.unacked}
 		seq := q.oldestOfKey(k)
 		q.ring.record(q.ring.at(seq), &stats[i].Oldest, seq)

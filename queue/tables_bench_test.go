@@ -92,14 +92,17 @@ func BenchmarkRememberedKeyMemory(b *testing.B) {
 	})
 }
 
-// BenchmarkDetailedFlow publishes, delivers and acknowledges messages with keys, or in 100,000 groups behind a
+// BenchmarkDetailedFlow publishes, delivers and acknowledges messages with keys, or in 100,000 groups or fair keys behind a
 // backlog.
 func BenchmarkDetailedFlow(b *testing.B) {
-	for _, name := range []string{"keys", "groups"} {
+	for _, name := range []string{"keys", "groups", "fair"} {
 		b.Run(name, func(b *testing.B) {
 			useProductionEnds(b)
 			s := policy.NewSettings(policy.Classic)
 			s.CacheSize = 1e6
+			if name == "fair" {
+				s.Fair.By = "key"
+			}
 			q, fx, n := New(1, true, s), new(Effects), uint64(0)
 			publish := func(count int) {
 				for range count {

@@ -446,6 +446,8 @@ func (q *Queue) verifyTurns() (err error) {
 			return fmt.Errorf("key %d: counted the line %v and %d held, kept %+v", hash, line, held[hash], k)
 		case k.heap != &f.resting && (mayDeliver != (k.heap == &f.ranking) || len(line)+k.unacked == 0):
 			return fmt.Errorf("key %d is in the wrong place: %+v", hash, k)
+		case k.size != len(line)+k.unacked || (k.size > 0 && f.sizes[k.sizeIndex] != sizedKey{k.size, hash, k}):
+			return fmt.Errorf("key %d is listed with a wrong size: %+v", hash, k)
 		}
 	}
 	if err == nil && (f.turn != f.next() || lined != q.ring.count(markLined) || unacked != q.ring.count(markHeld)) {
