@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -81,11 +80,8 @@ func (c *call) binUser() broker.BinUser {
 
 // getBin handles GET /api/bin. The response is a plain list, so headers carry what concerns the list as a whole.
 func getBin(c *call) error {
-	vhost, queue := cmp.Or(c.query("vhost"), c.r.Header.Get("X-Vhost")), c.query("queue")
-	removals, missing := c.s.broker.Removals(c.binUser())
-	removals = slices.DeleteFunc(removals, func(r api.Removal) bool {
-		return (vhost != "" && r.Vhost != vhost) || (queue != "" && r.Queue != queue)
-	})
+	scope := broker.BinScope{Vhost: cmp.Or(c.query("vhost"), c.r.Header.Get("X-Vhost")), Name: c.query("queue")}
+	removals, missing := c.s.broker.Removals(c.binUser(), scope)
 	for i := range removals {
 		removals[i].Steps = append([]string{}, removals[i].Steps...)
 	}

@@ -38,12 +38,15 @@ func TestBin_ListsUndoesAndForgets(t *testing.T) {
 	}
 	first, second := n.purged("a"), n.purged("b")
 	n.want(200, "[]", "GET", "/api/bin?vhost=other", "")
+	n.want(200, "[]", "GET", "/api/bin?vhost=other&queue=a", "")
+	n.want(200, "[]", "GET", "/api/bin?queue=other", "")
 	for _, body := range []string{`{"to":""}`, `{"to":null}`, `{"queue":"c"}`, `[1]`} {
 		n.wantPart(400, "bad_request", "POST", first+"/undo", body)
 	}
 	n.want(200, `{"returned":1,"expired":0,"damaged":0,"declared":0,"left":0,"problems":[],"skipped":[],"permissions":[]}`,
 		"POST", first+"/undo", "", header("Content-Type", ""))
 	n.wantPart(404, "no removal", "POST", first+"/undo", "")
+	n.want(200, "[]", "GET", "/api/bin?queue=a", "")
 
 	n.want(201, "", "PUT", "/api/queues/%2F/full", `{"durable":true,"arguments":{"x-max-length":0}}`)
 	n.wantPart(409, `"left":1,"problems":["`, "POST", second+"/undo", `{"to":"full"}`)

@@ -186,7 +186,7 @@ func (b *Broker) endSpentHolds() {
 	}
 	for id, holds := range byRemoval {
 		var kept []string
-		shares, missing := b.bin.Shares(id)
+		shares, missing := b.bin.Shares(bin.Query{ID: id})
 		for _, ofNode := range shares {
 			for _, s := range ofNode {
 				kept = append(kept, s.Streams...)

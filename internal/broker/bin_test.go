@@ -71,7 +71,7 @@ func onlyRemoval(t *testing.T, b *Broker, reason api.RemovalReason, messages int
 		}
 	}()
 	eventually(t, "the bin has the removal", func() bool {
-		list, _ = b.Removals(binUser(b, "guest"))
+		list, _ = b.Removals(binUser(b, "guest"), BinScope{})
 		return len(list) == 1 && list[0].Reason == reason && list[0].Messages == int64(messages)
 	})
 	return list[0]
@@ -416,7 +416,7 @@ func TestBin_VhostReturnsWithWhatANodeHadThatWasAway(t *testing.T) {
 	r := onlyRemoval(t, nodes[0], api.Deleted, 0)
 	nodes[2] = w.open(t, nodes[2].NodeName(), nodes[2].initial.DataDir)
 	eventually(t, "the node has found its messages", func() bool {
-		list, _ := nodes[0].Removals(binUser(nodes[0], "guest"))
+		list, _ := nodes[0].Removals(binUser(nodes[0], "guest"), BinScope{})
 		return len(list) == 2
 	})
 	r.Messages = 10
@@ -449,7 +449,7 @@ func TestBin_FollowsPresentPermissions(t *testing.T) {
 	check := func(what string, sees bool, code uint16) {
 		t.Helper()
 		u := binUser(b, "guest2")
-		list, _ := b.Removals(u)
+		list, _ := b.Removals(u, BinScope{})
 		_, err := b.Undo(t.Context(), u, r.ID, UndoRequest{})
 		refusal, _ := err.(*amqp.Error)
 		if (len(list) > 0) != sees || refusal == nil || refusal.Code != code {
@@ -472,7 +472,7 @@ func TestBin_FollowsPresentPermissions(t *testing.T) {
 	check("another team has the name", false, 404)
 	b = restarted(t, b)
 	check("after a restart", false, 404)
-	list, _ := b.Removals(binUser(b, "guest"))
+	list, _ := b.Removals(binUser(b, "guest"), BinScope{})
 	if len(list) != 2 || !list[0].VhostReplaced || !list[1].VhostReplaced {
 		t.Errorf("the administrator sees %+v", list)
 	}
@@ -575,7 +575,7 @@ func TestBin_KeepsDueTimesKeysAndDecisions(t *testing.T) {
 			k.awaitConfirms(1, 5)
 			remove(k)
 			elapse(20 * time.Second)
-			list, _ := b.Removals(binUser(b, "guest"))
+			list, _ := b.Removals(binUser(b, "guest"), BinScope{})
 			undoAll(t, b, list[0], "")
 			k.publish(1, "", "q", withHeaders("x-deduplication-header", "c"), "a duplicate")
 			k.awaitConfirms(1, 6)

@@ -94,8 +94,8 @@ type removal struct {
 }
 
 // collect merges the shares of the nodes into the removals that the user may see.
-func (a *binAccess) collect(id string) (byID map[string]*removal, missing []string) {
-	shares, missing := a.b.bin.Shares(id)
+func (a *binAccess) collect(q bin.Query) (byID map[string]*removal, missing []string) {
+	shares, missing := a.b.bin.Shares(q)
 	wall := func(at int64) time.Time { return time.UnixMilli(at + steady.Offset()).UTC() }
 	byID = map[string]*removal{}
 	for _, node := range slices.Sorted(maps.Keys(shares)) {
@@ -126,10 +126,13 @@ func (a *binAccess) collect(id string) (byID map[string]*removal, missing []stri
 	return byID, missing
 }
 
-// Removals returns the removals in the bins of all nodes that a user may see, newest first. missing names the nodes that did not
-// answer, and so may have more.
-func (b *Broker) Removals(u BinUser) (list []api.Removal, missing []string) {
-	byID, missing := b.binAccess(u).collect("")
+// BinScope narrows a list of removals.
+type BinScope = bin.Scope
+
+// Removals returns the removals of a scope in the bins of all nodes that a user may see, newest first. missing names the nodes that
+// did not answer, and so may have more.
+func (b *Broker) Removals(u BinUser, scope BinScope) (list []api.Removal, missing []string) {
+	byID, missing := b.binAccess(u).collect(bin.Query{Scope: scope})
 	list = make([]api.Removal, 0, len(byID))
 	for _, r := range byID {
 		list = append(list, r.Removal)
@@ -147,7 +150,7 @@ func (a *binAccess) find(id string) (*removal, error) {
 	var missing []string
 	if id != "" {
 		var byID map[string]*removal
-		byID, missing = a.collect(id)
+		byID, missing = a.collect(bin.Query{ID: id})
 		r = byID[id]
 	}
 	switch {
@@ -253,7 +256,7 @@ func (a *binAccess) giveBackStrays(ctx context.Context, queues map[string]string
 	if len(queues) == 0 {
 		return
 	}
-	all, _ := a.collect("") // the caller reports the silent nodes
+	all, _ := a.collect(bin.Query{}) // the caller reports the silent nodes
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		if queue, isStray := queues[id]; isStray {
 			a.b.giveBack(ctx, all[id].Nodes[0], bin.Request{ID: id, Vhost: to.Name, Birth: to.Birth, To: queue}, done)

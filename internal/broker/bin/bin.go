@@ -39,8 +39,9 @@ type Bin struct {
 	notKept atomic.Uint64
 
 	mu       sync.Mutex
-	next     uint64 // the sequence number of the next entry
-	removals map[string]*removal
+	next     uint64                         // the sequence number of the next entry
+	removals map[string]*removal            // by ID
+	named    map[string]map[string]*removal // the same, by the name of their first part. Each purge or deletion by a person asks for one name
 	used     usage
 	bounds   Bounds // as last measured
 }
@@ -116,6 +117,10 @@ func (b *Bin) partFor(r *Record) *part {
 	if x == nil {
 		x = &removal{id: r.ID, byName: map[Target]*part{}}
 		b.removals[r.ID] = x
+		if b.named[r.Name] == nil {
+			b.named[r.Name] = map[string]*removal{}
+		}
+		b.named[r.Name][r.ID] = x
 	}
 	x.last = max(x.last, r.At)
 	name := Target{Kind: r.Kind, Name: r.Name}
@@ -152,6 +157,11 @@ func (b *Bin) unlist(x *removal) bool {
 		return false
 	}
 	delete(b.removals, x.id)
+	name := x.parts[0].Name
+	delete(b.named[name], x.id)
+	if len(b.named[name]) == 0 {
+		delete(b.named, name)
+	}
 	b.used.add(x.used, -1)
 	x.dropped = true
 	return true
@@ -235,12 +245,26 @@ func (b *Bin) share(x *removal) Share {
 	return s
 }
 
-// List returns this node's shares of all removals.
-func (b *Bin) List() []Share {
+// A Scope narrows a list of removals to one virtual host, to one name of a queue or delayed exchange, or to both. An empty field allows all.
+type Scope struct{ Vhost, Name string }
+
+func (s Scope) contains(r *Record) bool {
+	hasName := s.Name == r.Name && !r.InVhost // the removal of a virtual host has no name of its own
+	return (s.Name == "" || hasName) && (s.Vhost == "" || s.Vhost == r.Vhost)
+}
+
+// List returns this node's shares of the removals in a scope.
+func (b *Bin) List(scope Scope) (list []Share) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	list := make([]Share, 0, len(b.removals))
-	for _, x := range b.removals {
+	candidates := b.removals
+	if scope.Name != "" {
+		candidates = b.named[scope.Name]
+	}
+	for _, x := range candidates {
+		if !scope.contains(&x.parts[0].Record) {
+			continue
+		}
 		s := b.share(x)
 		if s.Messages > 0 || s.hasDefinitions() || s.InVhost || x.parts[0].files != nil {
 			list = append(list, s)

@@ -79,7 +79,7 @@ func (b *Bin) settle(numbers ...uint64) {
 
 // Open loads the bin from a store that is being recovered. The bin keeps no new removal until the first call of Measure.
 func Open(node *peer.Node, host Host, s *store.Store) *Bin {
-	b := &Bin{node: node, host: host, store: s, wake: make(chan struct{}, 1), removals: map[string]*removal{}}
+	b := &Bin{node: node, host: host, store: s, wake: make(chan struct{}, 1), removals: map[string]*removal{}, named: map[string]map[string]*removal{}}
 	l := loader{b: b, reader: s.NewReader(), parts: map[uint64]*part{}}
 	b.next = max(s.RecoveredEach(storeQueue, l.load), 1)
 	l.endBlock()

@@ -36,21 +36,26 @@ func (b *Bin) Serve() {
 	peer.Answer(b.node, serviceForget, workTimeout, b.Forget)
 }
 
-func (b *Bin) listOrFind(id string) []Share {
-	if id == "" {
-		return b.List()
-	}
-	return b.Find(id)
+// A Query asks for the removal with an ID, including its definitions. Without an ID, it asks for the removals in a scope.
+type Query struct {
+	ID    string
+	Scope Scope
 }
 
-// Shares returns the shares of all nodes by node name: those of one removal with its definitions, or of all removals if id is "".
-// missing names the nodes that did not answer.
-func (b *Bin) Shares(id string) (shares map[string][]Share, missing []string) {
+func (b *Bin) listOrFind(q Query) []Share {
+	if q.ID == "" {
+		return b.List(q.Scope)
+	}
+	return b.Find(q.ID)
+}
+
+// Shares returns the shares that all nodes have for a query, by node name. missing names the nodes that did not answer.
+func (b *Bin) Shares(q Query) (shares map[string][]Share, missing []string) {
 	shares = map[string][]Share{}
 	if b.node.Enabled(peer.FeatureAfter090) { // until then no node keeps anything
-		shares, missing = peer.AskAll[[]Share](b.node, serviceList, listTimeout, id)
+		shares, missing = peer.AskAll[[]Share](b.node, serviceList, listTimeout, q)
 	}
-	shares[b.node.Name()] = b.listOrFind(id)
+	shares[b.node.Name()] = b.listOrFind(q)
 	return shares, missing
 }
 

@@ -60,7 +60,7 @@ func (n *node) undoAll() int {
 	n.t.Helper()
 	_ = n.Apply(meta.DeletePolicy{Vhost: "/", Name: "limit"}) // there may be none
 	u := n.administrator()
-	list, _ := n.Removals(u)
+	list, _ := n.Removals(u, broker.BinScope{})
 	for _, r := range list {
 		var to broker.UndoRequest
 		if r.Reason == api.Undefined { // the deletion was durable, and its record was not
