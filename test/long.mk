@@ -137,10 +137,8 @@ long.cloud-quota = CLOUD_QUOTA_MB=$(or $(QUOTA_MB),300) $(RUN) 1h -run Quota ./t
 long.rates = BENCH_MS=$(or $(BENCH_MS),2000) $(RUN) 1h -run '^TestRates$$' ./test/perf/bench
 # The same, beside another build: BASE=/path/to/amqpd.
 long.rates-against = RATES_BASE=$(BASE) $(RUN) 1h -run RatesAgainst ./test/perf/bench
-# Commits of 32 channels of one connection, on one node and three, beside the quorum queues of RABBITMQ_SERVER.
-long.commit-rates = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run CommitRates ./test/perf/bench
-# The CPU time of operations that a client waits for, beside RabbitMQ and a server that does only the unavoidable I/O.
-long.request-costs = RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run RequestCosts ./test/perf/bench
+# The CPU time of single requests, lists and commands, beside RABBITMQ_SERVER, a plain relative, and ten times the input. ONLY names rows.
+long.costs = AMQPD_LONG=1 COSTS_ROUNDS=$(or $(COSTS_ROUNDS),3) RABBITMQ_SERVER=$(RABBITMQ_SERVER) $(RUN) 1h -run 'Figures//$(ONLY)' ./test/perf/costs
 # With 256 connections that each wait for their confirms: the CPU time in each section that all queues share, and the ceiling for 16 cores.
 long.serial-costs = AMQPD_LONG=1 $(RUN) 15m -run SerialCosts ./test/perf/bench
 # The shares of 64 producers and of 64 consumers, and the latency of a paced client beside a flood.
@@ -206,7 +204,7 @@ $(LONG):
 behaviour-mirrored suites-elsewhere slow engines image: tested
 ageing mixed-versions: tested last-release
 # Speed is measured on the binary as it is shipped.
-TIMED = turns webhooks bin-costs bench perftest request-costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
+TIMED = turns webhooks bin-costs bench perftest costs serial-costs fairness tails neighbours waiting connections login-burst backlog scale $(filter cloud% rates% %-rates,$(LONG))
 $(TIMED): build
 $(TIMED): export GOFLAGS := $(USER_GOFLAGS)
 $(TIMED): export AMQPD_BINARY ?= $(CURDIR)/amqpd

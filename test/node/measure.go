@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"amqpd/test/internal/system"
 )
 
@@ -75,18 +77,14 @@ func (n *Node) CPU() time.Duration {
 // ProcessorTime returns the user and system CPU time that process pid has used.
 func ProcessorTime(t testing.TB, pid int) time.Duration {
 	t.Helper()
-	stat, err := os.ReadFile(procFile(t, pid, "stat"))
-	if err != nil {
+	system.NeedsProc(t)
+	// This is the ID that clock_getcpuclockid(3) returns on Linux. The times in /proc/PID/stat have steps of 10 ms.
+	clock := int32(^pid<<3 | 2)
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
 		t.Fatalf("the broker has exited: %v", err)
 	}
-	_, behind, _ := strings.Cut(string(stat), ") ") // skips the program name
-	fields := strings.Fields(behind)
-	if len(fields) < 13 {
-		t.Fatalf("the broker has exited: its stat is %s", stat)
-	}
-	user, _ := strconv.Atoi(fields[11])
-	kernel, _ := strconv.Atoi(fields[12])
-	return time.Duration(user+kernel) * time.Second / clockTicks
+	return time.Duration(used.Nano())
 }
 
 // Written returns the number of bytes that the process has written to files and sockets.
@@ -115,9 +113,6 @@ func (n *Node) writes() (written, calls int64) {
 	}
 	return written, calls
 }
-
-// clockTicks is the number of /proc clock ticks per second, on every Linux that Go supports.
-const clockTicks = 100
 
 // Profile records a CPU profile for the duration span, writes it to a file for `go tool pprof`, and
 // returns the file's path.

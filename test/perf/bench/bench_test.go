@@ -26,13 +26,7 @@ import (
 
 var amqpd *node.Binary
 
-func TestMain(m *testing.M) {
-	path := os.Getenv(floorFile)
-	if path != "" {
-		panic(runFloor(path))
-	}
-	os.Exit(node.Main(m, &amqpd))
-}
+func TestMain(m *testing.M) { os.Exit(node.Main(m, &amqpd)) }
 
 // running is a run of amqpd bench whose progress can be read.
 type running struct {

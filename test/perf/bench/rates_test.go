@@ -19,7 +19,6 @@ type process struct {
 	address string
 	pid     int
 	tls     tlsListener // zero on a cluster of amqpd
-	http    string      // address of the management API
 }
 
 // start starts count nodes of amqpd, as a cluster if there are several.
@@ -28,10 +27,10 @@ func start(t *testing.T, binary *node.Binary, count int) (list []process) {
 	if count == 1 {
 		secure := newTLSListener(t, node.FreePorts(t, node.Loopback(1)))
 		n := binary.Start(t, secure.flags()...)
-		return []process{{n.Addr, n.Pid(), secure, n.HTTP}}
+		return []process{{n.Addr, n.Pid(), secure}}
 	}
 	for _, n := range binary.StartCluster(t, count).Nodes {
-		list = append(list, process{address: n.Addr, pid: n.Pid(), http: n.HTTP})
+		list = append(list, process{address: n.Addr, pid: n.Pid()})
 	}
 	return list
 }

@@ -15,7 +15,7 @@ import (
 const (
 	idleShovels = 1000
 	idleSpan    = 20 * time.Second
-	// cpuNoise is the difference, in percent of a core, that two equal idle nodes can show. The kernel counts in steps of 10 ms.
+	// cpuNoise is the difference, in percent of a core, that two equal idle nodes can show.
 	cpuNoise = 0.25
 )
 
