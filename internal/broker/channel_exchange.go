@@ -275,6 +275,11 @@ func (ch *channel) unbind(id amqp.MethodID, b meta.Binding) error {
 
 // mayBind checks permissions and that neither end is the default exchange.
 func (c *conn) mayBind(id amqp.MethodID, b *meta.Binding) *amqp.Error {
+	return c.mayBindKeys(id, b, b.Key)
+}
+
+// mayBindKeys is mayBind for the bindings that are like b, but have the given keys.
+func (c *conn) mayBindKeys(id amqp.MethodID, b *meta.Binding, keys ...string) *amqp.Error {
 	if e := c.authorize(id, write, b.DestinationType, b.Destination); e != nil {
 		return e
 	}
@@ -284,8 +289,14 @@ func (c *conn) mayBind(id amqp.MethodID, b *meta.Binding) *amqp.Error {
 	if e := c.authorize(id, read, "exchange", b.Source); e != nil {
 		return e
 	}
-	if x, ok := c.vhost.router.Exchange(b.Source); ok {
-		return c.authorizeTopic(id, read, x, b.Key)
+	x, exists := c.vhost.router.Exchange(b.Source)
+	if !exists || !c.hasTopicPermission(x.Name) {
+		return nil
+	}
+	for _, key := range keys {
+		if e := c.authorizeTopic(id, read, x, key); e != nil {
+			return e
+		}
 	}
 	return nil
 }

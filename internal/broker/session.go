@@ -54,13 +54,13 @@ func (n *namedClient) Queue(name string) (info protocol.QueueInfo, exists bool) 
 // hasStoredQueue reports whether the session is no new one, even if a restore has left it without a state. n may be nil.
 func (n *namedClient) hasStoredQueue() bool { return n != nil && n.stored }
 
-func (n *namedClient) Authorize(queue, source, key string) error {
+func (n *namedClient) Authorize(queue, source string, keys ...string) error {
 	c := n.c
 	c.b.CatchUpIfSlow()
 	if e := c.authorize(amqp.MethodQueueDeclare, configure, "queue", queue); e != nil {
 		return e
 	}
-	if e := c.mayBind(amqp.MethodQueueBind, &meta.Binding{Source: source, Destination: queue, DestinationType: "queue", Key: key}); e != nil {
+	if e := c.mayBindKeys(amqp.MethodQueueBind, &meta.Binding{Source: source, Destination: queue, DestinationType: "queue"}, keys...); e != nil {
 		return e
 	}
 	if e := c.authorize(amqp.MethodBasicConsume, read, "queue", queue); e != nil {

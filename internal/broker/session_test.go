@@ -98,6 +98,11 @@ func TestSessions_Permissions(t *testing.T) {
 	}})
 	d.listen("d.1")
 	d.refuses(amqp.CodeAccessRefused, listen("amq.topic", "dx1"))
+	authorize := func(keys ...string) func(protocol.Sessions) error {
+		return func(s protocol.Sessions) error { return s.Authorize("q", "amq.topic", keys...) }
+	}
+	d.do(authorize("d.1", "d.1"))
+	d.refuses(amqp.CodeAccessRefused, authorize("d.1", "dx1", "d.1"))
 	long := "d.1." + strings.Repeat("a", 300)
 	d.write("d.1.a allowed\n" + long + " allowed\n")
 	d.expect("d.1.a allowed", long[:255]+" allowed")

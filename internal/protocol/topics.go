@@ -29,8 +29,8 @@ type Sessions interface {
 	// Queue returns this node's view of a queue, without a check of permissions.
 	Queue(name string) (info QueueInfo, exists bool)
 
-	// Authorize checks the permissions that declaring a queue, binding it and consuming from it need.
-	Authorize(queue, exchange, key string) error
+	// Authorize checks the permissions that declaring a queue, binding it with each of the keys and consuming from it need.
+	Authorize(queue, exchange string, keys ...string) error
 
 	// Create declares a named queue together with its first binding, in one change of definitions. It checks
 	// what Authorize checks. The error is ErrExists if there is such a queue.

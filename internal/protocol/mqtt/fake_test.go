@@ -204,12 +204,12 @@ func (ch *fakeChannel) Free() {
 
 type fakeSessions struct{ *fakeBroker }
 
-func (fakeSessions) Superseded() bool                       { return false }
-func (fakeSessions) Authorize(_, _, _ string) error         { return nil }
-func (fakeSessions) Claim() error                           { return nil }
-func (fakeSessions) SetExpires(string, time.Duration) error { return nil }
-func (fakeSessions) Discard(string) error                   { return nil }
-func (fakeSessions) Unlisten(_, _ string)                   {}
+func (fakeSessions) Superseded() bool                         { return false }
+func (fakeSessions) Authorize(_, _ string, _ ...string) error { return nil }
+func (fakeSessions) Claim() error                             { return nil }
+func (fakeSessions) SetExpires(string, time.Duration) error   { return nil }
+func (fakeSessions) Discard(string) error                     { return nil }
+func (fakeSessions) Unlisten(_, _ string)                     {}
 
 func (fakeSessions) Queue(string) (protocol.QueueInfo, bool) { return protocol.QueueInfo{}, false }
 

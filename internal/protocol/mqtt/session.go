@@ -124,12 +124,9 @@ func (c *conn) resumeQueue(qos byte, clean bool) (bool, error) {
 	if clean || info.Exclusive {
 		return false, c.checked(sessions.Discard(name))
 	}
-	for _, b := range info.Bindings {
-		if b.Exchange == c.server.Exchange { // the subscription may be another user's
-			if err := sessions.Authorize(name, b.Exchange, b.Key); err != nil {
-				return false, err
-			}
-		}
+	bindings := slices.DeleteFunc(info.Bindings, func(b protocol.Binding) bool { return b.Exchange != c.server.Exchange })
+	if err := c.authorizeResumed(name, bindings); err != nil {
+		return false, err
 	}
 	// This fails if the queue's node is down. Otherwise it restarts the time to the queue's expiry.
 	if err := c.define(&amqp.QueueDeclare{Queue: name, Passive: true}); err != nil {
@@ -138,12 +135,21 @@ func (c *conn) resumeQueue(qos byte, clean bool) (bool, error) {
 		}
 		return false, nil // it has just expired
 	}
-	for _, b := range info.Bindings {
-		if s := c.server.subscriptionOf(b, qos); s != nil && b.Exchange == c.server.Exchange {
-			c.list(s.name, s)
-		}
-	}
+	c.listResumed(bindings, qos)
 	return true, c.setExpires(name, info)
+}
+
+// authorizeResumed checks the permissions for the subscriptions of a queue. Another user may have made them, or the
+// permissions may have changed since.
+func (c *conn) authorizeResumed(queue string, bindings []protocol.Binding) error {
+	if len(bindings) == 0 {
+		return nil
+	}
+	keys := make([]string, len(bindings))
+	for i, b := range bindings {
+		keys[i] = b.Key
+	}
+	return c.broker.Sessions().Authorize(queue, c.server.Exchange, keys...)
 }
 
 // setExpires makes a queue expire with the session.

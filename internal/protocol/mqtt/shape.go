@@ -17,7 +17,7 @@ const literalLevel = '.'
 
 // countShape adds n to the number of filters that have the shape of this one. REQUIRES conn.mu.
 func (all *subscriptions) countShape(filter string, n int) {
-	var levels []byte
+	levels := make([]byte, 0, 16)
 	for level := range strings.SplitSeq(filter, "/") {
 		if hasWildcard(level) {
 			levels = append(levels, level[0])

@@ -82,6 +82,20 @@ func (c *conn) list(name string, s *subscription) {
 	}
 }
 
+// listResumed lists the subscriptions that the bindings to the queue of a QoS stand for.
+func (c *conn) listResumed(bindings []protocol.Binding, qos byte) {
+	c.mu.Lock()
+	if c.subs.byName == nil {
+		c.subs.byName = make(map[string]*subscription, len(bindings))
+	}
+	c.mu.Unlock()
+	for _, b := range bindings {
+		if s := c.server.subscriptionOf(b, qos); s != nil {
+			c.list(s.name, s)
+		}
+	}
+}
+
 func (all *subscriptions) count(s *subscription, n int) {
 	if s.queue == "" && hasWildcard(s.filter) {
 		all.countShape(s.filter, n)
@@ -175,7 +189,7 @@ func (s *Server) subscriptionOf(b protocol.Binding, qos byte) *subscription {
 	if text, ok := exact.Str(); ok {
 		filter = text
 	}
-	if !validFilter(filter) || s.bindingKey(filter) != b.Key {
+	if !validFilter(filter) || !s.hasBindingKey(filter, b.Key) {
 		return nil
 	}
 	sub := &subscription{name: filter, filter: filter, options: qos, star: hasStar(filter), binding: b.Arguments}

@@ -74,18 +74,39 @@ func (s *Server) normal(name []byte) string {
 // bindingKey returns the binding key of a valid filter. It matches more than the filter does if that begins
 // with a wildcard or has a level "*".
 func (s *Server) bindingKey(filter string) string {
-	return strings.ReplaceAll(string(s.appendKey(nil, []byte(filter))), "+", "*")
+	return string(s.appendBindingKey(make([]byte, 0, maxKey), filter))
+}
+
+// hasBindingKey reports whether key is the binding key of a valid filter, without allocating that key.
+func (s *Server) hasBindingKey(filter, key string) bool {
+	return string(s.appendBindingKey(make([]byte, 0, maxKey), filter)) == key
+}
+
+func (s *Server) appendBindingKey(b []byte, filter string) []byte {
+	at := len(b)
+	b = s.appendKey(b, []byte(filter))
+	for i, c := range b[at:] {
+		if c == '+' {
+			b[at+i] = '*'
+		}
+	}
+	return b
 }
 
 // filterOf is the reverse of bindingKey.
 func (s *Server) filterOf(key string) string {
-	levels := strings.Split(string(s.appendTopic(nil, []byte(key))), "/")
-	for i, level := range levels {
-		if level == "*" {
-			levels[i] = "+"
+	filter := s.appendTopic(make([]byte, 0, maxKey), []byte(key))
+	for i, c := range filter {
+		if c == '*' && isWholeLevel(filter, i) {
+			filter[i] = '+'
 		}
 	}
-	return strings.Join(levels, "/")
+	return string(filter)
+}
+
+// isWholeLevel reports whether the byte at offset i is a level of its own.
+func isWholeLevel[S string | []byte](filter S, i int) bool {
+	return (i == 0 || filter[i-1] == '/') && (i == len(filter)-1 || filter[i+1] == '/')
 }
 
 // cutKey returns as much of a routing key as fits an envelope, in whole characters.
@@ -121,20 +142,22 @@ func repairTopic(b []byte, at int) []byte {
 }
 
 func validFilter(filter string) bool {
-	for rest, more := filter, true; more; {
-		var level string
-		level, rest, more = strings.Cut(rest, "/")
-		if level == "#" && more || len(level) > 1 && hasWildcard(level) {
+	for i, c := range []byte(filter) {
+		if c == '#' && i < len(filter)-1 || (c == '#' || c == '+') && !isWholeLevel(filter, i) {
 			return false
 		}
 	}
 	return filter != ""
 }
 
-func hasWildcard(filter string) bool { return strings.ContainsAny(filter, "+#") }
+func hasWildcard(filter string) bool {
+	return strings.Contains(filter, "+") || strings.Contains(filter, "#")
+}
 
 // hasStar reports whether a filter has a level that its binding key turns into a wildcard.
-func hasStar(filter string) bool { return strings.Contains("/"+filter+"/", "/*/") }
+func hasStar(filter string) bool {
+	return strings.Contains(filter, "*") && strings.Contains("/"+filter+"/", "/*/")
+}
 
 // matches reports whether a valid filter matches a topic.
 func matches[S string | []byte](filter string, topic S) bool {

@@ -3,6 +3,8 @@ package mqtt
 import (
 	"strings"
 	"testing"
+
+	"amqpd/internal/protocol"
 )
 
 func TestRoutingKeys(t *testing.T) {
@@ -24,6 +26,40 @@ func TestRoutingKeys(t *testing.T) {
 		if key != c.key || normal != c.normal {
 			t.Errorf("%s has the key %s and comes back as %s; want %s and %s", c.topic, key, normal, c.key, c.normal)
 		}
+	}
+}
+
+func TestSubscriptionOf_NeedsAFilterWithTheKey(t *testing.T) {
+	for _, c := range []struct {
+		server      Server
+		key, filter string // no filter has the key if filter is empty
+	}{
+		{Server{}, "*.a.*.*", "+/a/+/+"},
+		{Server{}, "a*.*b.**.#", "a*/*b/**/#"},
+		{Server{}, "", ""},
+		{Server{}, "a.+", ""},
+		{Server{}, "#.a", ""},
+		{Server{}, "a#", ""},
+		{Server{}, "a/b", ""},
+		{Server{ExactTopics: true}, "a/*.*", "a.*/+"},
+		{Server{Sparkplug: true}, "spBv1___0.*", "spBv1.0/+"},
+		{Server{Sparkplug: true, ExactTopics: true}, "spBv1/0.g", ""},
+		{Server{}, strings.Repeat("*.", maxKey) + "a", strings.Repeat("+/", maxKey) + "a"},
+	} {
+		filter := ""
+		if s := c.server.subscriptionOf(protocol.Binding{Key: c.key}, 1); s != nil {
+			filter = s.filter
+		}
+		if filter != c.filter {
+			t.Errorf("the key %q has the filter %q, want %q", c.key, filter, c.filter)
+		}
+	}
+}
+
+func TestSubscriptionOf_AllocatesOnlyItsResult(t *testing.T) {
+	s, b := new(Server), protocol.Binding{Key: "site.the-long-name-of-a-device.*.temperature"}
+	if n := testing.AllocsPerRun(10, func() { s.subscriptionOf(b, 1) }); n > 2 {
+		t.Errorf("%v allocations, want one for the subscription and one for its filter", n)
 	}
 }
 

@@ -76,7 +76,7 @@ func TestTopicPermissions(t *testing.T) {
 		watcher.subscribe("d2/#", 0).quiet()
 
 		// A session's filters are checked for each user that resumes it.
-		dial(t, address, hello{id: "d1", expiry: 60}).subscribe("secret/#", 1).bye()
+		dial(t, address, hello{id: "d1", expiry: 60}).subscribe("d1/a", 1).subscribe("secret/#", 1).subscribe("d1/b", 1).bye()
 		h.resume = true
 		same(t, "resuming", refusal(t, address, h), 0x87)
 	}
