@@ -41,7 +41,7 @@ type relay struct {
 	node     string // node ID
 	process  uint64 // that node's process, or an earlier one
 	nc       net.Conn
-	own      bool           // nc is counted in ownRelays
+	hangUp   func()         // closes nc
 	in       wire.PeerInput // only the goroutine uses it
 	flushDue bool           // the goroutine has appended to out
 	readAt   int64          // unix ms of the last read
@@ -74,7 +74,7 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	process := c.b.node.ProcessOf(node)
 	r := &relay{c: c, node: node, channels: make(map[uint16]*relayChannel), gone: make(chan struct{})}
 	var err error
-	c.batch.wait(func() { r.nc, r.own, err = c.b.peers.ownRelays.Dial(ctx, c.b.node, node, serviceRelay) })
+	c.batch.wait(func() { r.nc, r.hangUp, err = c.b.peers.ownRelays.Dial(ctx, c.b.node, node, serviceRelay) })
 	if err != nil {
 		return nil, err
 	}
@@ -93,14 +93,6 @@ func (c *conn) connectRelay(node string) (*relay, error) {
 	c.b.peers.relays.add(r)
 	go r.read()
 	return r, nil
-}
-
-// hangUp closes the connection to the other node.
-func (r *relay) hangUp() {
-	_ = r.nc.Close()
-	if r.own {
-		r.c.b.peers.ownRelays.Release(r.node)
-	}
 }
 
 // relayTimeout limits how long a client waits for another node.
