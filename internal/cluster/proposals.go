@@ -102,8 +102,10 @@ func (p *proposals) outcome(serial uint64, o outcome) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if i := slices.Index(p.inFlight, serial); i >= 0 {
+		if len(p.inFlight) == maxInFlight { // otherwise no proposal waits for the place
+			p.nudge()
+		}
 		p.inFlight = slices.Delete(p.inFlight, i, i+1)
-		p.nudge()
 	}
 	at, found := p.find(serial)
 	if !found || o.err == errTwice && p.list[at].kind != itemFence { // a fence may legitimately have no effect
