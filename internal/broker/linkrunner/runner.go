@@ -186,6 +186,7 @@ func (r *Runner) Follow(result *meta.Result, snapshot bool) {
 // run is the runner's goroutine.
 func (r *Runner) run() {
 	var tick <-chan time.Time
+	var rested time.Time // the earliest time for the next pass
 	for {
 		select {
 		case <-r.woken:
@@ -197,6 +198,9 @@ func (r *Runner) run() {
 		case <-r.quit:
 			return
 		}
+		if !r.restUntil(rested) {
+			return
+		}
 		began := time.Now()
 		commands, busy := r.pass(began)
 		rest := min(linkRest*time.Since(began), maxLinkRest)
@@ -206,12 +210,22 @@ func (r *Runner) run() {
 		if busy && !r.node.Single() || len(r.orphans) > 0 {
 			tick = time.After(linkTick)
 		}
-		select {
-		case <-time.After(max(rest, time.Millisecond)):
-		case <-r.quit:
-			return
-		}
+		rested = time.Now().Add(max(rest, time.Millisecond))
 	}
+}
+
+// restUntil waits until the given time, so that one pass covers a burst of changes. It returns false if the runner stops.
+func (r *Runner) restUntil(end time.Time) bool {
+	select {
+	case <-time.After(time.Until(end)):
+	case <-r.quit:
+		return false
+	}
+	select {
+	case <-r.woken: // the next pass covers this change too
+	default:
+	}
+	return true
 }
 
 // stillSteady reports whether a pass would find nothing to do, so that idle links cost the runner nothing.
