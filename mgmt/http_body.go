@@ -2,7 +2,6 @@ package mgmt
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
@@ -240,7 +239,10 @@ func (c *call) nodeFor(b body) (*nodes.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, _ := c.s.nodes.Named(cmp.Or(name, c.s.broker.NodeName()))
+	if name == "" { // Named would gather the statistics of all nodes
+		return &nodes.Node{ID: c.s.broker.ID(), Running: true}, nil
+	}
+	n, _ := c.s.nodes.Named(name)
 	if !n.Running {
 		return nil, badRequest("Node %s could not be contacted", name)
 	}
