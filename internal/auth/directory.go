@@ -33,7 +33,6 @@ type Directory interface {
 	// Permission returns the user's permission in the virtual host, or false if the user has no access
 	// to it.
 	Permission(user, vhost string) (Permission, bool)
-	// TopicPermissions returns the user's topic permissions in the virtual host. The result must not
-	// be modified.
-	TopicPermissions(user, vhost string) []TopicPermission
+	// TopicPermission returns the user's permission for a topic exchange, or false if there is none.
+	TopicPermission(user, vhost, exchange string) (TopicPermission, bool)
 }

@@ -14,6 +14,9 @@
 // a topic permission further restricts routing keys. A refusal reports a missing permission with
 // RabbitMQ's text.
 //
+// Compiled patterns are shared by all connections (pattern.go). That includes those with {client_id} or {username},
+// so a device costs no memory beyond the decisions in its [Cache].
+//
 // The package is driven by three tables: [Hashings], [Mechanisms] and the tags in tags.go. The
 // handler of each AMQP method decides which permissions it needs (amqp-behaviour §8) and calls
 // [Authorizer.Authorize] through the connection's [Cache].

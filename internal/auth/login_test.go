@@ -31,8 +31,13 @@ func (d *directory) Permission(user, vhost string) (Permission, bool) {
 	return p, ok
 }
 
-func (d *directory) TopicPermissions(user, vhost string) []TopicPermission {
-	return d.topics[[2]string{user, vhost}]
+func (d *directory) TopicPermission(user, vhost, exchange string) (TopicPermission, bool) {
+	for _, p := range d.topics[[2]string{user, vhost}] {
+		if p.Exchange == exchange {
+			return p, true
+		}
+	}
+	return TopicPermission{}, false
 }
 
 func (d *directory) put(t testing.TB, name, password, hashing string) {

@@ -3,11 +3,6 @@ package auth
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"strings"
-	"sync"
-
-	"amqpd/internal/policy"
 )
 
 // Access is the kind of permission that an operation needs on a queue or exchange. amqp-behaviour §8
@@ -113,93 +108,14 @@ func (a *Authorizer) Authorize(user, vhost string, access Access, kind Kind, nam
 // exchange. Call it only for topic exchanges, after Authorize. If the user has no topic permission for
 // the exchange, every key is allowed. The error is a *Refusal.
 func (a *Authorizer) authorizeTopic(user, vhost, clientID string, access Access, exchange, key string) error {
-	for _, row := range a.directory.TopicPermissions(user, vhost) {
-		if row.Exchange != exchange {
-			continue
-		}
-		pattern := row.Write
-		if access == Read {
-			pattern = row.Read
-		}
-		if a.patterns.match(expand(pattern, user, vhost, clientID), key) {
-			continue
-		}
+	permission, found := a.directory.TopicPermission(user, vhost, exchange)
+	pattern := permission.Write
+	if access == Read {
+		pattern = permission.Read
+	}
+	if found && !a.patterns.matchTopic(pattern, user, vhost, clientID, key) {
 		return refuse("access to topic '%s' in exchange '%s' in vhost '%s' refused for user '%s'",
 			key, exchange, vhost, user)
 	}
 	return nil
-}
-
-// expand substitutes {username}, {vhost} and, for a client that has one, {client_id} in a topic
-// permission. Unlike RabbitMQ, it escapes the names, so a user called ".*" gains no extra access.
-func expand(pattern, user, vhost, clientID string) string {
-	if !strings.Contains(pattern, "{") {
-		return pattern
-	}
-	names := []string{"{username}", regexp.QuoteMeta(user), "{vhost}", regexp.QuoteMeta(vhost)}
-	if clientID != "" {
-		names = append(names, "{client_id}", regexp.QuoteMeta(clientID))
-	}
-	return strings.NewReplacer(names...).Replace(pattern)
-}
-
-// CheckPatterns returns a *policy.PatternError for the first pattern that does not compile, or nil if
-// all do.
-func CheckPatterns(patterns ...string) error {
-	for _, pattern := range patterns {
-		if err := policy.CheckPattern(pattern); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// maxPatterns limits the number of cached regular expressions, and maxPatternSizes their total size in
-// instructions of about 40 bytes. The cache is cleared when it reaches either limit.
-const (
-	maxPatterns     = 4096
-	maxPatternSizes = 64 * policy.MaxPattern
-)
-
-// patternCache caches compiled regular expressions by their source. The zero value is ready to use.
-type patternCache struct {
-	mu       sync.RWMutex
-	patterns map[string]*policy.Pattern // nil for a pattern that does not compile
-	sizes    int                        // total size of all patterns
-}
-
-// match reports whether name matches pattern. An empty pattern matches only the empty name, and an
-// invalid pattern matches nothing.
-func (c *patternCache) match(pattern, name string) bool {
-	switch pattern {
-	case "":
-		return name == ""
-	case ".*":
-		return true
-	}
-	compiled := c.compiled(pattern)
-	return compiled != nil && compiled.MatchString(name)
-}
-
-func (c *patternCache) compiled(pattern string) *policy.Pattern {
-	c.mu.RLock()
-	compiled, known := c.patterns[pattern]
-	c.mu.RUnlock()
-	if known {
-		return compiled
-	}
-	compiled, err := policy.CompilePattern(pattern)
-	if err != nil {
-		compiled = nil
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.patterns == nil || len(c.patterns) >= maxPatterns || c.sizes >= maxPatternSizes {
-		c.patterns, c.sizes = map[string]*policy.Pattern{}, 0
-	}
-	c.patterns[pattern] = compiled
-	if compiled != nil {
-		c.sizes += compiled.Size()
-	}
-	return compiled
 }

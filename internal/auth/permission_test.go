@@ -172,25 +172,6 @@ func TestOperations(t *testing.T) {
 	}
 }
 
-func TestCheckPatterns(t *testing.T) {
-	if err := CheckPatterns("", ".*", "^(?!a)"); err != nil {
-		t.Error(err)
-	}
-	if CheckPatterns(".*", "(") == nil {
-		t.Error("an unclosed parenthesis is accepted")
-	}
-}
-
-func TestPatternCacheIsBounded(t *testing.T) {
-	var c patternCache
-	for i := range maxPatterns + 10 {
-		c.match(fmt.Sprintf("^%d$", i), "1")
-	}
-	if len(c.patterns) > maxPatterns {
-		t.Errorf("%d patterns kept", len(c.patterns))
-	}
-}
-
 func TestAccessNames(t *testing.T) {
 	if got := fmt.Sprint(Configure, Write, Read, Access(9)); got != "configure write read Access(9)" {
 		t.Errorf("got %s", got)

@@ -18,8 +18,8 @@ type aroundMatcher struct {
 func aroundName(i int) string { return aroundPrefix + strconv.Itoa(i) }
 
 // match works like linearMatcher.match.
-func (m *aroundMatcher) match(s string, steps *int) bool {
-	run := aroundRun{aroundMatcher: m, text: s, budget: *steps}
+func (m *aroundMatcher) match(s string, values filling, steps *int) bool {
+	run := aroundRun{aroundMatcher: m, text: s, values: values, budget: *steps}
 	defer func() { *steps = run.budget }()
 	for at := 0; at <= len(s); {
 		if run.at(m.root, at, func(int) bool { return true }) {
@@ -39,6 +39,7 @@ func (m *aroundMatcher) match(s string, steps *int) bool {
 type aroundRun struct {
 	*aroundMatcher
 	text   string
+	values filling
 	budget int
 }
 
@@ -129,8 +130,12 @@ func (r *aroundRun) quest(re *syntax.Regexp, i int, then func(int) bool) bool {
 	return r.at(re.Sub[0], i, then) || r.budget > 0 && then(i)
 }
 
-// capture matches a group, which may stand for a lookaround.
+// capture matches a group, which may stand for a variable or a lookaround.
 func (r *aroundRun) capture(re *syntax.Regexp, i int, then func(int) bool) bool {
+	if r.values.isVariable(re.Cap) {
+		rest, found := r.values.cut(re.Cap, r.text[i:], &r.budget)
+		return found && r.budget > 0 && then(len(r.text)-len(rest))
+	}
 	number, named := strings.CutPrefix(re.Name, aroundPrefix)
 	index, err := strconv.Atoi(number)
 	if !named || err != nil || index >= len(r.arounds) {

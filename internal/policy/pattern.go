@@ -48,6 +48,11 @@ func compileWithin(text string, most int) (*Pattern, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newPattern(text, root, arounds)
+}
+
+// newPattern compiles the results of parsePattern.
+func newPattern(text string, root *syntax.Regexp, arounds []around) (*Pattern, error) {
 	if len(arounds) > 0 {
 		return &Pattern{source: text, size: size(root), around: &aroundMatcher{root: root.Simplify(), arounds: arounds}}, nil
 	}
@@ -138,11 +143,14 @@ func (p *Pattern) Decide(s string) (matches, decided bool) {
 
 // match is like MatchString with a caller-supplied budget, which it decrements. Nothing matches once
 // the budget is used up.
-func (p *Pattern) match(s string, steps *int) bool {
+func (p *Pattern) match(s string, steps *int) bool { return p.matchFilled(s, filling{}, steps) }
+
+// matchFilled is match with the values of a Template.
+func (p *Pattern) matchFilled(s string, values filling, steps *int) bool {
 	if p.around != nil {
-		return p.around.match(s, steps)
+		return p.around.match(s, values, steps)
 	}
-	return strings.Contains(s, p.literal) && p.linear.match(s, steps)
+	return strings.Contains(s, p.literal) && p.linear.match(s, values, steps)
 }
 
 // pcreMessages maps Go's error codes to PCRE's messages.

@@ -26,11 +26,11 @@ func (d Directory) Permission(user, vhost string) (auth.Permission, bool) {
 	return auth.Permission{Configure: p.Configure, Write: p.Write, Read: p.Read}, true
 }
 
-// TopicPermissions implements auth.Directory.
-func (d Directory) TopicPermissions(user, vhost string) []auth.TopicPermission {
-	var out []auth.TopicPermission
-	for p := range d.State.View().TopicPermissions(user, vhost) {
-		out = append(out, auth.TopicPermission{Exchange: p.Exchange, Write: p.Write, Read: p.Read})
+// TopicPermission implements auth.Directory.
+func (d Directory) TopicPermission(user, vhost, exchange string) (auth.TopicPermission, bool) {
+	p, ok := d.State.View().TopicPermission(user, vhost, exchange)
+	if !ok {
+		return auth.TopicPermission{}, false
 	}
-	return out
+	return auth.TopicPermission{Exchange: p.Exchange, Write: p.Write, Read: p.Read}, true
 }
