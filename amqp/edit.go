@@ -11,7 +11,9 @@ import (
 type Edit struct {
 	// Headers, if not nil, replaces the headers. An empty table is encoded, not omitted.
 	Headers *Table
-	// RemoveHeaders removes the headers. It must not be combined with Headers.
+	// RawHeaders is like Headers for a valid encoded table without its length prefix.
+	RawHeaders []byte
+	// RemoveHeaders removes the headers. It must not be combined with Headers or RawHeaders.
 	RemoveHeaders bool
 	// RemoveExpiration removes the expiration.
 	RemoveExpiration bool
@@ -64,7 +66,7 @@ func (e Edit) flags(flags uint16) uint16 {
 	if e.RemoveHeaders {
 		flags &^= FlagHeaders
 	}
-	if e.Headers != nil {
+	if e.Headers != nil || e.RawHeaders != nil {
 		flags |= FlagHeaders
 	}
 	if e.RemoveExpiration {
@@ -96,6 +98,8 @@ func (e Edit) appendProperty(dst []byte, flag uint16, old []byte) []byte {
 	switch {
 	case flag == FlagHeaders && e.Headers != nil:
 		return e.Headers.Append(dst)
+	case flag == FlagHeaders && e.RawHeaders != nil:
+		return append(binary.BigEndian.AppendUint32(dst, uint32(len(e.RawHeaders))), e.RawHeaders...)
 	case flag == FlagReplyTo && e.ReplyTo != nil:
 		return appendShortStr(dst, *e.ReplyTo)
 	case flag == FlagTimestamp && e.Timestamp != 0:

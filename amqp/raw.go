@@ -86,6 +86,20 @@ func Elements(rawArray []byte) iter.Seq[RawValue] {
 	}
 }
 
+// Append appends the type byte and the encoded value to dst.
+func (v RawValue) Append(dst []byte) []byte {
+	dst = append(dst, v.Kind)
+	if fieldTypes[v.Kind].width == sized {
+		dst = binary.BigEndian.AppendUint32(dst, uint32(len(v.Data)))
+	}
+	return append(dst, v.Data...)
+}
+
+// AppendField appends a field to an encoded table. The key has at most 255 bytes.
+func AppendField(rawTable, key []byte, v RawValue) []byte {
+	return v.Append(append(append(rawTable, byte(len(key))), key...))
+}
+
 // Int returns the value and true if v has an integer type. Type L is signed, as in RabbitMQ.
 func (v RawValue) Int() (int64, bool) {
 	switch fieldTypes[v.Kind].number {

@@ -23,6 +23,16 @@ func ParseTable(raw []byte) (Table, error) {
 	if len(raw) == 0 {
 		return nil, nil
 	}
+	raw, err := NormalTable(raw)
+	if err != nil {
+		return nil, err
+	}
+	return splitTable(raw, string(raw)), nil
+}
+
+// NormalTable checks an encoded table without its length prefix, and returns the bytes that parsing and encoding it would give.
+// Those are raw itself, unless a value has the type L or is a true other than 1. The errors are those of ParseTable.
+func NormalTable(raw []byte) ([]byte, error) {
 	aliases, err := checkTable(raw)
 	if err != nil {
 		return nil, err
@@ -31,7 +41,7 @@ func ParseTable(raw []byte) (Table, error) {
 		raw = slices.Clone(raw)
 		normalize(raw)
 	}
-	return splitTable(raw, string(raw)), nil
+	return raw, nil
 }
 
 // splitTable decodes the fields of a validated table. text must hold the same bytes as raw; keys and

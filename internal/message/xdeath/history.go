@@ -100,7 +100,7 @@ func (h History) Cycle(queue, reason string) bool {
 		return false
 	}
 	for entry := range amqp.Elements(h) {
-		if string(rawText(entry, "reason")) == rejected || rawBeforePublish(entry) {
+		if string(rawText(entry, "reason")) == rejected || beforePublish(entry) {
 			return false
 		}
 		if string(rawText(entry, "queue")) == queue {

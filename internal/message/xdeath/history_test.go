@@ -61,7 +61,7 @@ func (ds Deaths) cycleDecoded(queue, reason string) bool {
 		return false
 	}
 	for _, entry := range ds {
-		if text(entry, "reason") == rejected || beforePublish(entry) {
+		if text(entry, "reason") == rejected || len(entry) > 0 && entry[len(entry)-1].Key == "queue" {
 			return false
 		}
 		if text(entry, "queue") == queue {

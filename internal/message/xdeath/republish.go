@@ -2,7 +2,6 @@ package xdeath
 
 import (
 	"bytes"
-	"slices"
 
 	"amqpd/amqp"
 )
@@ -23,37 +22,78 @@ func Republished(header, headers []byte) []byte {
 	if !bytes.Contains(headers, []byte("\x07x-death")) {
 		return header
 	}
-	table, err := amqp.ParseTable(headers)
+	headers, err := amqp.NormalTable(headers)
 	if err != nil {
 		return header
 	}
-	deaths, _ := table.Get("x-death")
-	entries, _ := deaths.Array()
-	entries, changed := slices.Clone(entries), false
-	for i, value := range entries {
-		entry, _ := value.Table()
-		if queue, has := entry.Get("queue"); has && !beforePublish(entry) {
-			entries[i], changed = amqp.TableOf(append(entry.Without("queue"), amqp.Field{Key: "queue", Value: queue})), true
-		}
-	}
-	if !changed {
+	deaths, _ := amqp.Lookup(headers, "x-death")
+	if deaths.Kind != amqp.KindArray || !hasUnmarked(deaths.Data) {
 		return header
 	}
-	table = table.With("x-death", amqp.ArrayOf(entries...))
-	edited, err := amqp.Edit{Headers: &table}.Append(nil, header)
+	marked := make([]byte, 0, len(deaths.Data))
+	for entry := range amqp.Elements(deaths.Data) {
+		if isUnmarked(entry) {
+			entry.Data = appendMarked(make([]byte, 0, entrySize), entry.Data)
+		}
+		marked = entry.Append(marked)
+	}
+	deaths.Data = marked
+	edited, err := withField(header, headers, "x-death", deaths, func([]byte) bool { return false })
 	if err != nil {
 		return header
 	}
 	return edited
 }
 
-// beforePublish reports whether Republished has marked the entry.
-func beforePublish(entry amqp.Table) bool {
-	return len(entry) > 0 && entry[len(entry)-1].Key == "queue"
+// hasUnmarked reports whether an encoded array has an entry that Republished must mark.
+func hasUnmarked(entries []byte) bool {
+	for entry := range amqp.Elements(entries) {
+		if isUnmarked(entry) {
+			return true
+		}
+	}
+	return false
 }
 
-// rawBeforePublish is beforePublish for an encoded entry.
-func rawBeforePublish(entry amqp.RawValue) (marked bool) {
+func isUnmarked(entry amqp.RawValue) bool {
+	if entry.Kind != amqp.KindTable || beforePublish(entry) {
+		return false
+	}
+	_, hasQueue := amqp.Lookup(entry.Data, "queue")
+	return hasQueue
+}
+
+// appendMarked appends the fields of an encoded entry, with "queue" as the last.
+func appendMarked(dst, entry []byte) []byte {
+	for key, v := range amqp.Fields(entry) {
+		if string(key) != "queue" {
+			dst = amqp.AppendField(dst, key, v)
+		}
+	}
+	queue, _ := amqp.Lookup(entry, "queue")
+	return amqp.AppendField(dst, []byte("queue"), queue)
+}
+
+// withField returns a copy of a content header whose encoded table is headers, with one field set as by amqp.Table.With, and without
+// the fields that isDropped selects.
+func withField(header, headers []byte, key string, value amqp.RawValue, isDropped func(key []byte) bool) ([]byte, error) {
+	table, isSet := make([]byte, 0, 4*entrySize), false
+	for k, v := range amqp.Fields(headers) {
+		if !isSet && string(k) == key {
+			v, isSet = value, true
+		}
+		if !isDropped(k) {
+			table = amqp.AppendField(table, k, v)
+		}
+	}
+	if !isSet {
+		table = amqp.AppendField(table, []byte(key), value)
+	}
+	return amqp.Edit{RawHeaders: table}.Append(make([]byte, 0, len(header)-len(headers)+len(table)), header)
+}
+
+// beforePublish reports whether Republished has marked an encoded entry.
+func beforePublish(entry amqp.RawValue) (marked bool) {
 	for key := range amqp.Fields(entry.Data) {
 		marked = string(key) == "queue"
 	}

@@ -24,43 +24,81 @@ const Redriven = "x-redriven"
 // x-first-death-* and x-last-death-*. This resets retry counts and cycle detection. The old x-death is
 // kept in the Redriven header.
 func Revive(header []byte, hadConsumer HadConsumer) (origin Death, revived []byte, err error) {
-	headers, _, err := parse(header)
+	p, err := parseProperties(header)
 	if err != nil {
 		return origin, nil, err
 	}
-	was, _ := headers.Get("x-death")
-	ds := Read(was)
-	if len(ds) == 0 {
+	headers, err := amqp.NormalTable(p.Headers)
+	if err != nil {
+		return origin, nil, err
+	}
+	was, _ := amqp.Lookup(headers, "x-death")
+	entries := appendEntries(make([]amqp.RawValue, 0, usualEntries), was)
+	if len(entries) == 0 {
 		return origin, nil, ErrNone
 	}
-	entry, isKnown := ds.givingUp(hadConsumer)
+	entry, isKnown := givingUp(entries, hadConsumer)
 	if !isKnown {
 		return origin, nil, ErrOnlyExpired
 	}
-	origin = Death{Queue: text(entry, "queue"), Exchange: text(entry, "exchange")}
-	keys, _ := entry.Get("routing-keys")
-	list, _ := keys.Array()
-	if len(list) == 0 || origin.Queue == "" {
+	key, hasKey := firstKey(entry)
+	origin = Death{Queue: string(rawText(entry, "queue")), Exchange: string(rawText(entry, "exchange")), Key: key}
+	if !hasKey || origin.Queue == "" {
 		return origin, nil, ErrNone
 	}
-	origin.Key, _ = list[0].Str()
-	headers = headers.Without("x-death").Without("x-first-death-exchange").Without("x-first-death-queue").
-		Without("x-first-death-reason").Without("x-last-death-exchange").Without("x-last-death-queue").
-		Without("x-last-death-reason").With(Redriven, was)
-	revived, err = amqp.Edit{Headers: &headers}.Append(nil, header)
+	revived, err = withField(header, headers, Redriven, was, isDeathHeader)
 	return origin, revived, err
+}
+
+// isDeathHeader reports whether dead-lettering sets the header with that name.
+func isDeathHeader(key []byte) bool {
+	switch string(key) {
+	case "x-death", "x-first-death-exchange", "x-first-death-queue", "x-first-death-reason",
+		"x-last-death-exchange", "x-last-death-queue", "x-last-death-reason":
+		return true
+	}
+	return false
+}
+
+// usualEntries is a number of entries that few messages exceed.
+const usualEntries = 8
+
+// appendEntries is Read for an encoded value.
+func appendEntries(entries []amqp.RawValue, deaths amqp.RawValue) []amqp.RawValue {
+	if deaths.Kind != amqp.KindArray {
+		return entries
+	}
+	for entry := range amqp.Elements(deaths.Data) {
+		if entry.Kind == amqp.KindTable {
+			entries = append(entries, entry)
+		}
+	}
+	return entries
+}
+
+// firstKey returns the first of an entry's routing keys, and whether it has any.
+func firstKey(entry amqp.RawValue) (string, bool) {
+	keys, _ := amqp.Lookup(entry.Data, "routing-keys")
+	if keys.Kind != amqp.KindArray {
+		return "", false
+	}
+	for v := range amqp.Elements(keys.Data) {
+		key, _ := v.Str()
+		return string(key), true
+	}
+	return "", false
 }
 
 // Cause returns why a message was given up, and by which queue, from its encoded headers. That queue is the one to which a redrive
 // returns the message. Both results are empty if the message was never dead-lettered.
 func Cause(headers []byte, hadConsumer HadConsumer) (reason, queue string) {
 	v, _ := amqp.Lookup(headers, "x-death")
-	ds := Read(v.Value())
-	if len(ds) == 0 {
+	entries := appendEntries(make([]amqp.RawValue, 0, usualEntries), v)
+	if len(entries) == 0 {
 		return "", ""
 	}
-	entry, _ := ds.givingUp(hadConsumer)
-	return text(entry, "reason"), text(entry, "queue")
+	entry, _ := givingUp(entries, hadConsumer)
+	return string(rawText(entry, "reason")), string(rawText(entry, "queue"))
 }
 
 // givingUp returns the entry of the queue that gave the message up. That is the first queue which dead-lettered the message,
@@ -69,22 +107,22 @@ func Cause(headers []byte, hadConsumer HadConsumer) (reason, queue string) {
 // right after a delay, that consumer's queue is a further attempt, and takes the place of the earlier queue.
 //
 // Several expiries alone do not tell a work queue from a delay queue or a dead-letter queue with a TTL, so the newest queue that has
-// had a consumer counts. If there is none, the result is the newest entry, and isKnown is false. REQUIRES: ds is not empty.
-func (ds Deaths) givingUp(hadConsumer HadConsumer) (entry amqp.Table, isKnown bool) {
-	chosen, isFound, wasDelayed := ds[0], false, false
-	for _, entry := range slices.Backward(ds) { // the oldest comes first
-		reason := text(entry, "reason")
+// had a consumer counts. If there is none, the result is the newest entry, and isKnown is false. REQUIRES: entries is not empty.
+func givingUp(entries []amqp.RawValue, hadConsumer HadConsumer) (entry amqp.RawValue, isKnown bool) {
+	chosen, isFound, wasDelayed := entries[0], false, false
+	for _, entry := range slices.Backward(entries) { // the oldest comes first
+		reason := string(rawText(entry, "reason"))
 		isFurtherAttempt := wasDelayed && (reason == "rejected" || reason == "delivery_limit")
 		wasDelayed = reason == "expired"
 		if isFurtherAttempt || (!isFound && !wasDelayed) {
 			chosen, isFound = entry, true
 		}
 	}
-	if isFound || len(ds) == 1 {
+	if isFound || len(entries) == 1 {
 		return chosen, true
 	}
-	for _, entry := range ds {
-		if hadConsumer(text(entry, "queue")) {
+	for _, entry := range entries {
+		if hadConsumer(string(rawText(entry, "queue"))) {
 			return entry, true
 		}
 	}

@@ -77,14 +77,19 @@ func set(t amqp.Table, key string, v amqp.Value) amqp.Table {
 
 // parse returns the headers and the properties in a content header.
 func parse(header []byte) (headers amqp.Table, p amqp.Properties, err error) {
-	h, err := amqp.ParseHeader(header)
-	if err == nil {
-		p, err = amqp.ParseProperties(h.Flags, h.Props)
-	}
+	p, err = parseProperties(header)
 	if err == nil {
 		headers, err = amqp.ParseTable(p.Headers)
 	}
 	return headers, p, err
+}
+
+func parseProperties(header []byte) (amqp.Properties, error) {
+	h, err := amqp.ParseHeader(header)
+	if err != nil {
+		return amqp.Properties{}, err
+	}
+	return amqp.ParseProperties(h.Flags, h.Props)
 }
 
 // entry returns a new x-death entry for d, with RabbitMQ's field order.
