@@ -7,6 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"amqpd/amqp"
 	"amqpd/internal/broker"
@@ -82,6 +83,16 @@ func (r *raw) UnmarshalJSON(text []byte) error { *r = text; return nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *plain) UnmarshalText(text []byte) error { *p = text; return nil }
+
+// unquote returns the content of a value in a body, and whether that value is a string. decodeBody has checked the syntax, so a
+// string without escapes needs no second scan by the decoder.
+func unquote(value json.RawMessage) (text plain, isString bool) {
+	if len(value) > 0 && value[0] == '"' && bytes.IndexByte(value, '\\') < 0 && utf8.Valid(value) {
+		return plain(value[1 : len(value)-1]), true
+	}
+	err := json.Unmarshal(value, &text)
+	return text, err == nil
+}
 
 // require returns an error that names all keys missing from the body, if any.
 func (b body) require(keys ...string) error {

@@ -93,8 +93,8 @@ func agentError(err error) error {
 
 // payload returns the decoded message body.
 func (b body) payload() ([]byte, error) {
-	var text plain
-	if b.has("payload") && json.Unmarshal(b["payload"], &text) != nil {
+	text, isString := unquote(b["payload"])
+	if b.has("payload") && !isString {
 		return nil, badRequest("payload_not_string")
 	}
 	switch encoding, _ := b.text("payload_encoding", ""); encoding {
