@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"cmp"
 	"math"
 	"net/http"
 	"slices"
@@ -154,13 +155,14 @@ func sortRows[T any](c *call, s jsonshape.Of[T], rows []T) error {
 func sortBy[T any](s jsonshape.Of[T], rows []T, path []string) {
 	type keyed struct {
 		key value
+		at  int // breaks ties, because a stable sort moves the rows far more often
 		row T
 	}
 	sorted := make([]keyed, len(rows))
 	for i, row := range rows {
-		sorted[i] = keyed{s.Member(row, path[0]).At(path[1:]).Sortable(), row}
+		sorted[i] = keyed{s.Member(row, path[0]).At(path[1:]).Sortable(), i, row}
 	}
-	slices.SortStableFunc(sorted, func(a, b keyed) int { return jsonshape.Compare(a.key, b.key) })
+	slices.SortFunc(sorted, func(a, b keyed) int { return cmp.Or(jsonshape.Compare(a.key, b.key), a.at-b.at) })
 	for i := range sorted {
 		rows[i] = sorted[i].row
 	}

@@ -50,6 +50,38 @@ func TestQueueClients(t *testing.T) {
 	})
 }
 
+// Only a queue that may have consumers makes the other nodes report their clients.
+func TestQueueClients_AQuietQueueAsksForNoClients(t *testing.T) {
+	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {
+		apis[0].want(201, "", "PUT", "/api/queues/%2F/quiet", `{"durable":true}`)
+		apis[0].want(201, "", "PUT", "/api/queues/%2F/q", `{"durable":true}`)
+		apis[0].want(201, "", "PUT", "/api/queues/%2F/s", `{"durable":true,"arguments":{"x-queue-type":"stream"}}`)
+		ch := w.Dial(1)
+		w.Must(ch.Qos(1, 0, false))
+		for _, queue := range []string{"q", "s"} {
+			_, err := ch.Consume(queue, queue, false, false, false, false, nil)
+			w.Must(err)
+		}
+		for _, n := range apis {
+			w.Eventually("the queue is known", func() bool {
+				return n.ask("GET", "/api/queues/%2F/quiet?columns=consumers", "").Body.String() == `{"consumers":0}`
+			})
+			n.want(200, `{"consumer_details":[]}`, "GET", "/api/queues/%2F/quiet?columns=consumer_details", "")
+			if n.nodes.HasRemoteClients() {
+				w.T.Error("the clients of other nodes were fetched")
+			}
+		}
+		for _, queue := range []string{"q", "s"} {
+			for _, n := range apis {
+				w.Pass(2 * time.Minute) // the node no longer asks for clients
+				n.want(200, "", "GET", "/api/queues/%2F/quiet", "")
+				want := `{"consumer_details":[{"consumer_tag":"` + queue + `"}]}`
+				n.want(200, want, "GET", "/api/queues/%2F/"+queue+"?columns=consumer_details.consumer_tag", "")
+			}
+		}
+	})
+}
+
 // The queue, the client and the API are on three nodes. A client that has left does not count against the next.
 func TestQueueClients_AGetterThatHangs(t *testing.T) {
 	inCluster(t, 3, func(w *memcluster.Cluster, apis []*fixture) {

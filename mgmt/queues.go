@@ -21,10 +21,11 @@ import (
 
 // queueRow is one row of the queue list (management-api §8.7). The queue's state is read when the
 // first statistic is needed. Of 50,000 queues only those on the page are read, unless the list is
-// sorted by a statistic.
+// sorted by a statistic. Sorting by a count reads only the counts, which cost a fraction of the state.
 type queueRow struct {
 	def       *meta.Queue
 	shared    *queueContext
+	counted   *queueCounts // nil until first needed
 	state     *queueState  // nil until first needed
 	placement nodes.Copies // nil until first needed
 }
@@ -53,6 +54,25 @@ func (c *call) queueContext(w timeseries.Windows, want nodes.Want) *queueContext
 	}
 }
 
+// queueCounts is the part of a queueState that is cheap to read.
+type queueCounts struct {
+	broker.QueueCounts
+	known bool // as in queueState
+}
+
+// counts returns the queue's counts, reading them on first use.
+func (q *queueRow) counts() *queueCounts {
+	if q.counted == nil {
+		q.counted = new(queueCounts)
+		if q.state != nil {
+			*q.counted = queueCounts{q.state.QueueCounts, q.state.known}
+		} else {
+			q.counted.QueueCounts, q.counted.known = q.shared.all.QueueCounts(q.def)
+		}
+	}
+	return q.counted
+}
+
 // queueState is a snapshot of a queue, with a reader for its history.
 type queueState struct {
 	broker.QueueView
@@ -60,10 +80,14 @@ type queueState struct {
 	read  timeseries.Reader
 }
 
-// now returns the queue's state, reading it on first use.
+// now returns the queue's state, reading it on first use. Counts that were read before are kept, so that a row shows the
+// numbers by which it was sorted.
 func (q *queueRow) now() *queueState {
 	if q.state == nil {
 		q.state = new(q.shared.stateOf(q.def))
+		if q.counted != nil {
+			q.state.QueueCounts, q.state.known = q.counted.QueueCounts, q.counted.known
+		}
 	}
 	return q.state
 }
@@ -75,7 +99,7 @@ func (a *queueContext) stateOf(def *meta.Queue) queueState {
 
 // count returns the number of the queue's messages that f stands for.
 func (q *queueRow) count(f timeseries.Metric) int {
-	switch v := q.now(); f {
+	switch v := q.counts(); f {
 	case timeseries.Unacked:
 		return v.Unacked
 	case timeseries.Delayed:
@@ -183,7 +207,7 @@ func replicated(get func(*queueRow) value) func(*queueRow) value {
 func omitIfQueueUnknown(s jsonshape.Of[*queueRow]) jsonshape.Of[*queueRow] {
 	for i, f := range s {
 		s[i].Get = func(q *queueRow) value {
-			if !q.now().known {
+			if !q.counts().known {
 				return missing
 			}
 			return f.Get(q)
@@ -206,9 +230,9 @@ var queueDefinition = jsonshape.Of[*queueRow]{
 }
 
 var queueLengths = omitIfQueueUnknown(jsonshape.Of[*queueRow]{
-	{"messages", func(q *queueRow) value { return integer(q.now().Messages()) }},
-	{"messages_ready", func(q *queueRow) value { return integer(q.now().Ready) }},
-	{"messages_unacknowledged", func(q *queueRow) value { return integer(q.now().Unacked) }},
+	{"messages", func(q *queueRow) value { return integer(q.counts().Messages()) }},
+	{"messages_ready", func(q *queueRow) value { return integer(q.counts().Ready) }},
+	{"messages_unacknowledged", func(q *queueRow) value { return integer(q.counts().Unacked) }},
 })
 
 // queueMirrors lists a mirrored queue's replica nodes. Every queue shape includes it.
@@ -260,7 +284,7 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 }, omitIfQueueUnknown(jsonshape.Of[*queueRow]{
 	{"message_stats", func(q *queueRow) value { return q.messageStats() }},
 	{"stale", func(q *queueRow) value { return onlyTrue(q.shared.all.IsStale(q.def)) }},
-	{"consumers", func(q *queueRow) value { return integer(q.now().Consumers) }},
+	{"consumers", func(q *queueRow) value { return integer(q.counts().Consumers) }},
 	{"publishers", replicated(func(q *queueRow) value { return integer(q.shared.publisherCount(q.def.ID)) })},
 	{"consumer_capacity", (*queueRow).capacity},
 	{"consumer_utilisation", (*queueRow).capacity},
@@ -276,15 +300,15 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 	})},
 	{"idle_since", classic(func(q *queueRow) value { return q.idleSince() })},
 	{"memory", func(q *queueRow) value { return integer(q.now().Memory) }},
-	{"message_bytes", func(q *queueRow) value { return integer(q.now().Bytes()) }},
-	{"message_bytes_ready", func(q *queueRow) value { return integer(q.now().ReadyBytes) }},
-	{"message_bytes_unacknowledged", func(q *queueRow) value { return integer(q.now().UnackedBytes) }},
-	{"message_bytes_ram", func(q *queueRow) value { return integer(q.now().TransientBytes()) }},
-	{"message_bytes_persistent", func(q *queueRow) value { return integer(q.now().PersistentBytes) }},
+	{"message_bytes", func(q *queueRow) value { return integer(q.counts().Bytes()) }},
+	{"message_bytes_ready", func(q *queueRow) value { return integer(q.counts().ReadyBytes) }},
+	{"message_bytes_unacknowledged", func(q *queueRow) value { return integer(q.counts().UnackedBytes) }},
+	{"message_bytes_ram", func(q *queueRow) value { return integer(q.counts().TransientBytes()) }},
+	{"message_bytes_persistent", func(q *queueRow) value { return integer(q.counts().PersistentBytes) }},
 	{"message_bytes_paged_out", classic(func(*queueRow) value { return integer(0) })},
 	{"message_bytes_dlx", deadLettering(func(q *queueRow) value { return integer(q.now().LettersBytes) })},
-	{"messages_ram", func(q *queueRow) value { return integer(q.now().Transient()) }},
-	{"messages_persistent", func(q *queueRow) value { return integer(q.now().Persistent) }},
+	{"messages_ram", func(q *queueRow) value { return integer(q.counts().Transient()) }},
+	{"messages_persistent", func(q *queueRow) value { return integer(q.counts().Persistent) }},
 	{"messages_ready_ram", classic(func(q *queueRow) value { v := q.now(); return integer(max(v.Ready-v.Persistent, 0)) })},
 	{"messages_unacknowledged_ram", classic(func(q *queueRow) value {
 		v := q.now()
@@ -317,7 +341,9 @@ var queueShape = slices.Concat(queueDefinition, omitIfQueueUnknown(queueLengthFi
 func queueLengthFields() jsonshape.Of[*queueRow] {
 	var fields jsonshape.Of[*queueRow]
 	for _, f := range []timeseries.Metric{timeseries.Messages, timeseries.Ready, timeseries.Unacked} {
-		fields = append(fields, timeseries.Fields(f, func(q *queueRow) timeseries.Measurement { return q.length(f) })...)
+		both := timeseries.Fields(f, func(q *queueRow) timeseries.Measurement { return q.length(f) })
+		both[0].Get = func(q *queueRow) value { return integer(q.count(f)) } // the number needs no history
+		fields = append(fields, both...)
 	}
 	return fields
 }
@@ -565,7 +591,19 @@ func getQueue(c *call) error {
 	if err != nil {
 		return err
 	}
-	answer := c.queueContext(w, nodes.Clients)
+	answer := c.queueContext(w, 0)
 	answer.clients = sync.OnceValue(func() *queueClients { return c.queueClients(def) })
-	return single(c, c.queueShapeOf(singleQueueShape), &queueRow{def: def, shared: answer})
+	row := &queueRow{def: def, shared: answer}
+	if row.mayHaveConsumers() {
+		c.all(nodes.Clients)
+		row = &queueRow{def: def, shared: answer} // the answers may have newer counts
+	}
+	return single(c, c.queueShapeOf(singleQueueShape), row)
+}
+
+// mayHaveConsumers is false if the queue's leader has counted no consumer. The other nodes then need not report all their clients,
+// which matters because monitors poll dead-letter queues. The readers of a stream are known only to their own nodes.
+func (q *queueRow) mayHaveConsumers() bool {
+	v := q.counts()
+	return q.isStream() || !v.known || v.Consumers > 0
 }

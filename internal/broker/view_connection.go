@@ -426,9 +426,26 @@ func (b *Broker) EachConsumer(f func(*ConsumerView) bool) {
 
 // ConsumersOf is EachConsumer for the channel with the given name.
 func (b *Broker) ConsumersOf(channel string, f func(*ConsumerView) bool) {
-	if c := b.connection(connectionOf(channel)); c != nil {
-		c.eachConsumer(new(ConsumerView), &channel, f)
+	for _, c := range b.actingFor(connectionOf(channel)) {
+		if !c.eachConsumer(new(ConsumerView), &channel, f) {
+			return
+		}
 	}
+}
+
+// actingFor returns the client's connection with the given name if it is on this node, and the relays that act for it here.
+// Only a cluster has relays, and they are not listed by name.
+func (b *Broker) actingFor(name string) []*conn {
+	if b.Cluster() != nil {
+		return slices.DeleteFunc(b.connections(), func(c *conn) bool {
+			s := c.session.Load()
+			return s == nil || s.id.Name != name
+		})
+	}
+	if c := b.connection(name); c != nil {
+		return []*conn{c}
+	}
+	return nil
 }
 
 // QueueConsumers lists the consumers of a local queue, oldest first. For a stream it lists those whose clients

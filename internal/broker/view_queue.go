@@ -211,6 +211,20 @@ func (b *Broker) Queue(vhost, name string) (v QueueView, ok bool) {
 	return v, true
 }
 
+// QueueCounts returns the counts of a queue that this node leads. They cost a fraction of the queue's view.
+func (b *Broker) QueueCounts(d *meta.Queue) (c QueueCounts, ok bool) {
+	q := b.queue(d.Vhost, d.Name)
+	if q == nil || q.id != d.ID {
+		return c, false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.moved {
+		q.countsLocked(&c)
+	}
+	return c, true
+}
+
 // queue returns the local queue with the given name, or nil.
 func (b *Broker) queue(vhost, name string) *localQueue {
 	v := b.vhost(vhost)

@@ -1,6 +1,11 @@
 package nodes
 
-import "amqpd/internal/broker"
+import (
+	"slices"
+	"sync"
+
+	"amqpd/internal/broker"
+)
 
 // The connections, channels and consumers of other nodes are available after a Look that wanted
 // Clients. Views are immutable.
@@ -89,32 +94,43 @@ func find[T any](in map[string]*T, name string, v *T, ok *bool) {
 
 // ConsumersOf lists the consumers of a channel. Its queues may be on several nodes.
 func (a *All) ConsumersOf(channel string) (list []broker.ConsumerView) {
-	if a.own.Cluster() == nil {
-		a.own.ConsumersOf(channel, func(v *broker.ConsumerView) bool {
-			list = append(list, *v)
-			return true
-		})
-		return list
-	}
-	return a.consumers(func(v *broker.ConsumerView) bool { return v.Channel == channel })
+	a.own.ConsumersOf(channel, func(v *broker.ConsumerView) bool {
+		list = append(list, *v)
+		return true
+	})
+	a.each(func(p *snapshot) { list = appendViews(list, p.consumersByChannel()[channel]) })
+	return list
 }
 
 // QueueConsumers lists the consumers of a queue, oldest first if the queue is on this node. Those of a
 // stream are on their clients' nodes.
 func (a *All) QueueConsumers(vhost, queue string) []broker.ConsumerView {
-	if list := a.own.QueueConsumers(vhost, queue); len(list) > 0 && !list[0].ReadsStream || a.own.Cluster() == nil {
-		return list
+	list := a.own.QueueConsumers(vhost, queue)
+	if len(list) == 0 || list[0].ReadsStream {
+		a.each(func(p *snapshot) { list = appendViews(list, p.consumersByQueue()[consumedQueue{vhost, queue}]) })
 	}
-	return a.consumers(func(v *broker.ConsumerView) bool { return v.Vhost == vhost && v.Queue == queue })
+	return list
 }
 
-func (a *All) consumers(which func(*broker.ConsumerView) bool) (list []broker.ConsumerView) {
-	a.EachConsumer(func(v *broker.ConsumerView) bool {
-		if which(v) {
-			list = append(list, *v)
+type consumedQueue struct{ vhost, name string }
+
+// groupOnce returns a function that groups the views by a key at its first call. It must be replaced when they change.
+func groupOnce[K comparable, T any](views map[string]*T, keyOf func(*T) K) func() map[K][]*T {
+	return sync.OnceValue(func() map[K][]*T {
+		groups := map[K][]*T{}
+		for _, v := range views {
+			key := keyOf(v)
+			groups[key] = append(groups[key], v)
 		}
-		return true
+		return groups
 	})
+}
+
+func appendViews[T any](list []T, views []*T) []T {
+	list = slices.Grow(list, len(views))
+	for _, v := range views {
+		list = append(list, *v)
+	}
 	return list
 }
 

@@ -13,7 +13,7 @@
 // time. A request waits up to lookTimeout for fresh answers and then uses the previous ones. A
 // node that missed the timeout is not waited for again until it has answered. An answer lists
 // only the queues that changed, and lists connections, channels and consumers only while they
-// are being viewed.
+// are being viewed. Reading a queue that has no consumers does not count as viewing them.
 //
 // Snapshots are kept in memory: 450 bytes for each queue that was ever used, and about 2 kB for
 // each connection with a channel and a consumer.

@@ -48,6 +48,15 @@ func (a *All) Queue(d *meta.Queue) (v broker.QueueView, known bool) {
 	return v, true
 }
 
+// QueueCounts is Queue for the counts alone.
+func (a *All) QueueCounts(d *meta.Queue) (counts broker.QueueCounts, known bool) {
+	if counts, here := a.own.QueueCounts(d); here {
+		return counts, true
+	}
+	v, known := a.Queue(d)
+	return v.QueueCounts, known
+}
+
 // IsStale reports whether a queue's node has not answered the last Look, so that Queue returns an older state.
 func (a *All) IsStale(d *meta.Queue) bool {
 	o := a.homeOf(d)

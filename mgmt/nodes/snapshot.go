@@ -28,6 +28,9 @@ type snapshot struct {
 
 	sortedConnections func() []*broker.ConnectionView
 	sortedChannels    func() []*broker.ChannelView
+
+	consumersByQueue   func() map[consumedQueue][]*broker.ConsumerView
+	consumersByChannel func() map[string][]*broker.ConsumerView
 }
 
 type exchangeName struct{ vhost, name string }
@@ -90,6 +93,8 @@ func (o *peer) apply(a *answer, want Want) {
 	}
 	p.sortedConnections = sortOnce(p.connections, CompareConnections)
 	p.sortedChannels = sortOnce(p.channels, CompareChannels)
+	p.consumersByQueue = groupOnce(p.consumers, func(v *broker.ConsumerView) consumedQueue { return consumedQueue{v.Vhost, v.Queue} })
+	p.consumersByChannel = groupOnce(p.consumers, func(v *broker.ConsumerView) string { return v.Channel })
 	if want&Publishers == 0 {
 		p.publishers = nil
 	} else {
