@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 )
@@ -93,6 +94,17 @@ func (p *page) histogram(labels labels, counts []uint64, total float64, bound fu
 	}
 	p.sample("_sum", labels, total)
 	p.sample("_count", labels, float64(n))
+}
+
+// sendAll writes the metrics of a registry, or none if they cannot be gathered.
+func (p *page) sendAll(from prometheus.Gatherer) {
+	families, err := from.Gather()
+	if err != nil {
+		return
+	}
+	for _, f := range families {
+		p.send(f)
+	}
 }
 
 // send writes a metric of the runtime, unless it has no samples.

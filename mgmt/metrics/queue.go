@@ -73,7 +73,7 @@ const queueConsumers = "queue_consumer_count"
 func queueGauge(f func(*broker.QueueCounts) float64) source {
 	return summed{
 		func(s *scrape) float64 { return f(s.queueSum()) },
-		perQueue(func(q *broker.QueueView) float64 { return f(&q.QueueCounts) }),
+		perQueueCounts(f),
 	}
 }
 
@@ -113,8 +113,9 @@ func headTimestamps(s *scrape, out *page) {
 }
 
 func queueInfo(s *scrape, out *page) {
-	for i := range s.queues() {
-		q := &s.queueViews[i]
-		out.add(labelled("vhost", q.Vhost, "queue", q.Name, "queue_type", kindLabels[q.Kind], "membership", "leader"), 1)
+	var text labels
+	for _, q := range s.countedQueues() {
+		text = append(text[:0], q.labels...).with("queue_type", kindLabels[q.kind]).with("membership", "leader")
+		out.add(text, 1)
 	}
 }

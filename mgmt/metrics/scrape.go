@@ -36,6 +36,7 @@ type scrape struct {
 	allQueues    *broker.QueueCounts
 	nodes        *nodes.Group
 
+	queueCounts      []countedQueue
 	queueViews       []broker.QueueView
 	queueLabels      []labels
 	groupViews       []broker.StreamGroup
@@ -125,6 +126,44 @@ func (s *scrape) queues() []broker.QueueView {
 		})
 	}
 	return s.queueViews
+}
+
+// countedQueue is what the metrics of a queue's counts need.
+type countedQueue struct {
+	counts *broker.QueueCounts
+	kind   string
+	labels labels
+}
+
+// countedQueues returns the counts of the queues. A response that needs the views anyway takes the counts from those, so that its
+// figures agree. Any other response reads only the counts, which is far cheaper.
+func (s *scrape) countedQueues() []countedQueue {
+	if s.queueCounts != nil {
+		return s.queueCounts
+	}
+	s.queueCounts = []countedQueue{}
+	if s.registry == detailed && !slices.Contains(s.families, queueFine) {
+		s.eachVhost(s.readQueueCounts)
+		return s.queueCounts
+	}
+	s.queueCounts = slices.Grow(s.queueCounts, len(s.queues()))
+	for i := range s.queueViews {
+		q := &s.queueViews[i]
+		s.queueCounts = append(s.queueCounts, countedQueue{&q.QueueCounts, q.Kind, s.queueLabels[i]})
+	}
+	return s.queueCounts
+}
+
+// readQueueCounts adds the queues of a virtual host that this node leads to queueCounts.
+func (s *scrape) readQueueCounts(vhost string) {
+	read := make([]broker.QueueCounts, 0, s.definitions.QueueCount(vhost))
+	s.queueCounts = slices.Grow(s.queueCounts, cap(read))
+	for d := range s.definitions.Queues(vhost) {
+		if counts, here := s.broker.QueueCounts(d); here {
+			read = append(read, counts)
+			s.queueCounts = append(s.queueCounts, countedQueue{&read[len(read)-1], d.Kind, labelled("vhost", vhost, "queue", d.Name)})
+		}
+	}
 }
 
 // channels returns the views of the channels, and fills channelLabels.

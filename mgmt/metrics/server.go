@@ -74,10 +74,11 @@ type Server struct {
 	main      string // the registry at path itself
 	needLogin bool
 
-	runtime  *prometheus.Registry // Go and the process
-	duration *prometheus.SummaryVec
-	size     *prometheus.SummaryVec
-	encoded  *prometheus.SummaryVec
+	runtime   *prometheus.Registry // Go and the process
+	telemetry *prometheus.Registry // the three below
+	duration  *prometheus.SummaryVec
+	size      *prometheus.SummaryVec
+	encoded   *prometheus.SummaryVec
 }
 
 // New returns a server for o.Broker. Call Serve to start it.
@@ -108,8 +109,9 @@ func New(o Options) *Server {
 	s.duration = summary("telemetry_scrape_duration_seconds", "Duration of scrapes", "registry", "content_type")
 	s.size = summary("telemetry_scrape_size_bytes", "Size of the responses", "registry", "content_type")
 	s.encoded = summary("telemetry_scrape_encoded_size_bytes", "Size of the responses after compression", "registry", "content_type", "encoding")
-	s.runtime.MustRegister(collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), s.duration, s.size, s.encoded)
+	s.runtime.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	s.telemetry = prometheus.NewRegistry()
+	s.telemetry.MustRegister(s.duration, s.size, s.encoded)
 	s.http = &http.Server{
 		Handler: s, MaxHeaderBytes: maxHeaderBytes, ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout,
 		IdleTimeout: idleTimeout, WriteTimeout: answerTimeout,
@@ -249,7 +251,7 @@ func (s *Server) scrape(w http.ResponseWriter, r *http.Request, which registry, 
 	s.encoded.WithLabelValues(label, contentType, encoding).Observe(float64(sent.n))
 }
 
-// write writes the broker's metrics, then those of Go and the process.
+// write writes the broker's metrics, then those of Go and the process, and those of the scrapes themselves.
 func (s *Server) write(w io.Writer, sc *scrape, query url.Values) {
 	sc.ask(query)
 	out := &page{out: w}
@@ -258,15 +260,10 @@ func (s *Server) write(w io.Writer, sc *scrape, query url.Values) {
 			out.write(sc, m)
 		}
 	}
-	families, err := s.runtime.Gather()
-	if err != nil {
-		return
+	if sc.registry != detailed {
+		out.sendAll(s.runtime)
 	}
-	for _, f := range families {
-		if sc.registry != detailed || strings.HasPrefix(f.GetName(), "telemetry_") {
-			out.send(f)
-		}
-	}
+	out.sendAll(s.telemetry)
 }
 
 // takesGzip reports whether an Accept-Encoding header allows gzip.

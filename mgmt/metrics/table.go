@@ -108,6 +108,15 @@ func (f perQueue) samples(s *scrape, out *page) {
 	}
 }
 
+// perQueueCounts is a perQueue that needs only the counts.
+type perQueueCounts func(q *broker.QueueCounts) float64
+
+func (f perQueueCounts) samples(s *scrape, out *page) {
+	for _, q := range s.countedQueues() {
+		out.add(q.labels, f(q.counts))
+	}
+}
+
 // perChannel is a source of one sample for each channel.
 type perChannel func(c *broker.ChannelView) float64
 
