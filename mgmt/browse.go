@@ -88,6 +88,11 @@ func getBrowse(c *call) error {
 		cursor = str(strconv.FormatUint(page.Next, 10))
 	}
 	head := object{{Key: "total", Value: integer(page.Total)}, {Key: "examined", Value: integer(page.Examined)}, {Key: "cursor", Value: cursor}}
+	if c.wantsRawPage() {
+		return c.respondRawPage(head, len(page.Messages), func(i int) (*broker.Message, bool) {
+			return &page.Messages[i].Message, page.Messages[i].Unreadable
+		})
+	}
 	return c.respondPage(head, len(page.Messages), func(i int) object {
 		msg := &page.Messages[i]
 		var exact object
@@ -100,19 +105,21 @@ func getBrowse(c *call) error {
 
 // respondPage answers with the members of head and n messages, which are encoded one at a time.
 func (c *call) respondPage(head object, n int, message func(i int) object) error {
-	return c.respond(http.StatusOK, func(e *encoder) {
-		e.Begin('{')
-		for _, m := range head {
-			e.Member(m.Key, m.Value, nil)
-		}
-		e.Key("messages")
-		e.Begin('[')
-		for i := range n {
-			e.Element(of(message(i)), nil)
-		}
-		e.End(']')
-		e.End('}')
-	})
+	return c.respond(http.StatusOK, func(e *encoder) { encodePage(e, head, n, message) })
+}
+
+func encodePage(e *encoder, head object, n int, message func(i int) object) {
+	e.Begin('{')
+	for _, m := range head {
+		e.Member(m.Key, m.Value, nil)
+	}
+	e.Key("messages")
+	e.Begin('[')
+	for i := range n {
+		e.Element(of(message(i)), nil)
+	}
+	e.End(']')
+	e.End('}')
 }
 
 // bodyEncoding returns the query's encoding of message bodies.

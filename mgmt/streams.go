@@ -223,6 +223,9 @@ func getStreamMessages(c *call, s *broker.StreamState) error {
 		cursor = integer(page[n-1].Offset + 1)
 	}
 	head := object{{Key: "first_offset", Value: integer(s.FirstOffset)}, {Key: "next_offset", Value: integer(s.NextOffset)}, {Key: "cursor", Value: cursor}}
+	if c.wantsRawPage() {
+		return c.respondRawPage(head, len(page), func(i int) (*broker.Message, bool) { return &page[i].Message, false })
+	}
 	return c.respondPage(head, len(page), func(i int) object {
 		return c.withContentHeader(streamMessageObject(&page[i], encoding), &page[i].Properties, uint64(page[i].Size))
 	})

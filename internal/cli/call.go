@@ -177,9 +177,14 @@ func path(parts ...string) string { return nodeclient.Path(parts...) }
 
 // do sends a request with body as JSON, and decodes the response into answer. Both may be nil.
 func (c *call) do(method, path string, body, answer any) error {
+	return c.send(method, path, http.Header{}, body, answer)
+}
+
+// send is like do, with request headers.
+func (c *call) send(method, path string, header http.Header, body, answer any) error {
 	ctx, cancel := context.WithTimeout(c.ctx, requestTimeout)
 	defer cancel()
-	err := c.node.Do(ctx, method, path, body, answer)
+	err := c.node.Send(ctx, method, path, header, body, answer)
 	if refusal := (*nodeclient.Error)(nil); err == nil || errors.As(err, &refusal) {
 		return err
 	}

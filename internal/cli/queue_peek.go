@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"cmp"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -85,9 +84,11 @@ func (p *queuePeek) run(c *call, args []string) error {
 		return p.saveAll(c, q)
 	}
 	responses := []json.RawMessage{}
-	more, err := p.fetch(c, q, func(page []json.RawMessage) error {
-		responses = append(responses, page...)
-		return nil
+	more, err := p.fetch(c, q, func(path string) (int, any, error) {
+		var page peekedPage[json.RawMessage]
+		err := c.get(path, &page)
+		responses = append(responses, page.Messages...)
+		return len(page.Messages), page.Cursor, err
 	})
 	if err != nil {
 		return err
@@ -117,43 +118,18 @@ func (p *queuePeek) run(c *call, args []string) error {
 func decodePeeked(responses []json.RawMessage) ([]peeked, error) {
 	messages := make([]peeked, len(responses))
 	for i, response := range responses {
-		decoder := json.NewDecoder(bytes.NewReader(response))
-		decoder.UseNumber()
-		if err := decoder.Decode(&messages[i]); err != nil {
+		if err := decodeNumbers(response, &messages[i]); err != nil {
 			return nil, err
 		}
 	}
 	return messages, nil
 }
 
-// saveAll prints a page at a time, so that a backlog need not fit into memory.
-func (p *queuePeek) saveAll(c *call, q *queue) error {
-	var saved, damaged int64
-	var lines bytes.Buffer
-	_, err := p.fetch(c, q, func(page []json.RawMessage) error {
-		messages, err := decodePeeked(page)
-		lines.Reset()
-		for i := 0; i < len(messages) && err == nil; i++ {
-			if messages[i].Unreadable {
-				damaged++
-				continue
-			}
-			err = messages[i].save(&lines)
-			saved++
-		}
-		if err == nil {
-			_, err = c.out.Write(lines.Bytes())
-		}
-		return err
-	})
-	switch {
-	case err != nil:
-		return fmt.Errorf("the output is incomplete: %w", err)
-	case damaged > 0:
-		return fmt.Errorf("the output has %s, but lacks %s that the node cannot read from its disk", terminal.Counted(saved, "message"), terminal.Number(damaged))
-	}
-	c.say("Saved %s. The queue still has them.", terminal.Counted(saved, "message"))
-	return nil
+// decodeNumbers is json.Unmarshal, but keeps numbers as they are written.
+func decodeNumbers(text []byte, into any) error {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber()
+	return decoder.Decode(into)
 }
 
 // startQuery adds the position of --offset to the query for a stream.
@@ -171,8 +147,17 @@ func (p *queuePeek) startQuery(query url.Values) error {
 	return nil
 }
 
-// fetch passes up to p.count messages to use, a page at a time. It reports whether the queue has further ones.
-func (p *queuePeek) fetch(c *call, q *queue, use func(page []json.RawMessage) error) (more bool, err error) {
+// peekedPage is a page of messages as the API shows it.
+type peekedPage[M any] struct {
+	Messages []M
+	Cursor   any // nil on the last page
+}
+
+// pageReader gets the page with a path, and returns its number of messages and its cursor.
+type pageReader func(path string) (n int, cursor any, err error)
+
+// fetch has up to p.count messages read, a page at a time. It reports whether the queue has further ones.
+func (p *queuePeek) fetch(c *call, q *queue, read pageReader) (more bool, err error) {
 	query, err := p.filter.conditions(c.cmd)
 	if err = cmp.Or(err, q.requireLeader()); err != nil {
 		return false, err
@@ -198,21 +183,15 @@ func (p *queuePeek) fetch(c *call, q *queue, use func(page []json.RawMessage) er
 	}
 	more = true
 	for left := p.count; more && left > 0; {
-		var page struct {
-			Messages []json.RawMessage
-			Cursor   any // nil on the last page
-		}
 		query.Set("limit", strconv.Itoa(min(peekPage, left)))
-		if err := c.get(route+"?"+query.Encode(), &page); err != nil {
+		n, cursor, err := read(route + "?" + query.Encode())
+		if err != nil {
 			return false, c.orMissing(err, queues, q.Name)
 		}
-		if err := use(page.Messages); err != nil {
-			return false, err
-		}
-		left -= len(page.Messages)
-		more = page.Cursor != nil
+		left -= n
+		more = cursor != nil
 		query.Del("timestamp")
-		query.Set(next, fmt.Sprint(page.Cursor))
+		query.Set(next, fmt.Sprint(cursor))
 	}
 	return more, nil
 }
@@ -222,10 +201,7 @@ func (m *peeked) body() string {
 	if m.Unreadable {
 		return "(damaged on disk)"
 	}
-	data := []byte(m.Payload)
-	if m.Encoding == "base64" {
-		data, _ = base64.StdEncoding.DecodeString(m.Payload) // the node has encoded it
-	}
+	data := m.decodedPayload()
 	text, end := string(data), ""
 	if int64(len(data)) < m.Size {
 		end = "…"

@@ -66,6 +66,9 @@ func Path(parts ...string) string {
 	return b.String()
 }
 
+// RawPage is the media type of a page of messages whose properties and bodies are not in JSON (mgmt/browse_raw.go).
+const RawPage = "application/vnd.amqpd.messages"
+
 // OperationHeader names the run of a command that a request belongs to, as a query string with kind, name and id.
 const OperationHeader = "Amqpd-Operation"
 

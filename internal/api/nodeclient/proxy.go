@@ -69,7 +69,7 @@ func (n *Client) isNodeSuccess(got *http.Response) bool {
 	}
 	media := got.Header.Get("Content-Type")
 	isPage := got.StatusCode == http.StatusOK && strings.HasPrefix(media, "text/html")
-	return media == "application/json" || (!isPage && !n.sawNodeHeaders.Load())
+	return media == "application/json" || media == RawPage || (!isPage && !n.sawNodeHeaders.Load())
 }
 
 // isNodeRefusal reports whether the node has sent an error response. Without amqpd's headers, the response must have one of
