@@ -27,7 +27,8 @@ type finder struct {
 	generation int
 	spread     bool
 	compiled   func(vhost string) *Policies
-	view       *meta.View           // includes the policy changes of earlier commands
+	view       *meta.View           // includes the policy changes of earlier commands, except for those in pending
+	pending    []meta.Command       // wait until a command needs the view, because each is costly to apply
 	policies   map[string]*Policies // cache by virtual host
 }
 
@@ -36,12 +37,21 @@ func (i *finder) all(commands []meta.Command) []meta.Command {
 	for n, c := range commands {
 		switch c.(type) {
 		case meta.PutVhost, meta.DeleteVhost, meta.PutPolicy, meta.DeletePolicy:
-			i.view = i.view.After(c)
+			i.pending = append(i.pending, c)
 		default:
 			commands[n] = i.one(c)
 		}
 	}
 	return commands
+}
+
+// current returns the view with all earlier commands.
+func (i *finder) current() *meta.View {
+	for _, c := range i.pending {
+		i.view = i.view.After(c)
+	}
+	i.pending = nil
+	return i.view
 }
 
 func (i *finder) one(c meta.Command) meta.Command {
@@ -53,7 +63,7 @@ func (i *finder) one(c meta.Command) meta.Command {
 		}
 		return c
 	case meta.SyncQueue:
-		if q, ok := i.view.Queue(c.Vhost, c.Name); ok {
+		if q, ok := i.current().Queue(c.Vhost, c.Name); ok {
 			c.Found = i.find(c.Vhost, q.DeclaredName(), defs.KindOf(q.Arguments).Target())
 		}
 		return c
@@ -69,8 +79,8 @@ func (i *finder) find(vhost, name string, target policy.Target) meta.Found {
 	if ps == nil {
 		ps = i.compiled(vhost)
 	}
-	if ps == nil || ps.Sum != i.view.PoliciesSum(vhost) {
-		ps = Compile(ps, i.generation, i.view, vhost)
+	if view := i.current(); ps == nil || ps.Sum != view.PoliciesSum(vhost) {
+		ps = Compile(ps, i.generation, view, vhost)
 	}
 	if i.policies == nil {
 		i.policies = map[string]*Policies{}
