@@ -215,13 +215,14 @@ func decodeAny(text json.RawMessage) (v any, err error) {
 
 // table returns an AMQP table. A missing key, null and [] count as an empty table (management-api
 // §2.2). As in RabbitMQ, a null within the table is refused, unless the body has amqpd's allow_null.
-func (b body) table(key string) (amqp.Table, error) {
+func (b body) table(key string) (t amqp.Table, err error) {
 	if !b.has(key) {
 		return nil, nil
 	}
-	t, err := amqp.TableFromJSON(b[key])
 	if string(b["allow_null"]) == "true" {
 		err = t.UnmarshalJSON(b[key])
+	} else {
+		t, err = amqp.TableFromJSON(b[key])
 	}
 	switch {
 	case errors.Is(err, amqp.ErrNull):

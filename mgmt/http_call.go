@@ -21,6 +21,7 @@ type call struct {
 	control *http.ResponseController
 	route   route
 	caller  *broker.Caller // nil for a request that changes nothing
+	batch   *batch         // nil unless the route is being run for a request of a batch
 
 	names, values []string // the path variables
 	parsedQuery   url.Values
@@ -123,7 +124,14 @@ func (c *call) agent() (*broker.Agent, error) {
 	if err := c.requireVhost(); err != nil {
 		return nil, err
 	}
-	a, err := c.s.broker.AsUser(c.requester(), c.user, c.peer(), c.path("vhost"))
+	vhost := c.path("vhost")
+	if c.batch != nil && c.batch.agents[vhost] != nil {
+		return c.batch.agents[vhost], nil
+	}
+	a, err := c.s.broker.AsUser(c.requester(), c.user, c.peer(), vhost)
+	if c.batch != nil {
+		c.batch.agents[vhost] = a
+	}
 	if gone := (*amqp.Error)(nil); errors.As(err, &gone) && gone.Code == amqp.CodeNotFound {
 		return nil, noVhost()
 	}

@@ -39,7 +39,12 @@ func (c *call) becomeOperator(o *operator) {
 }
 
 // requester is actor for a change that must not begin after the caller has given up.
-func (c *call) requester() broker.Actor { return c.actor().For(c.caller) }
+func (c *call) requester() broker.Actor {
+	if c.batch != nil {
+		return c.batch.who
+	}
+	return c.actor().For(c.caller)
+}
 
 // actor returns the caller as it appears in the audit log.
 func (c *call) actor() broker.Actor {

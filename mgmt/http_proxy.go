@@ -97,7 +97,11 @@ func (c *call) onNamed(name string, handle handler) error {
 
 // on runs a handler on node n, proxying the request if n is not the local node.
 func (c *call) on(n *nodes.Node, handle handler) error {
-	if n.ID == c.s.broker.ID() || c.proxied() {
+	isHere := n.ID == c.s.broker.ID()
+	if !isHere && c.batch != nil {
+		return badRequest("it must run on the node %s, so send its batch there", n.Name)
+	}
+	if isHere || c.proxied() {
 		return handle(c)
 	}
 	if !n.Running {
@@ -213,6 +217,9 @@ func onQueueNode(handle handler) handler {
 		down := "NOT_FOUND - home node '" + name + "' of durable queue '" + q.Name + "' in vhost '" + q.Vhost + "' is down or inaccessible"
 		if _, lost := c.view().LostWith(q.ID); lost { // the node with that name is its replacement
 			return notFoundWhy(down + ": the queue's only replica was lost with that node")
+		}
+		if name == c.s.broker.NodeName() {
+			return handle(c)
 		}
 		n, _ := c.s.nodes.Named(name)
 		if err = c.on(&n, handle); err != nil && !n.Running {

@@ -154,6 +154,10 @@ var operationBodies = []requestBody{
 		name: "TopologyRequest", routes: []string{"POST /api/topology/plan", "PUT /api/topology/ownership"}, members: topologyInputs,
 		example: `{"name":"shop","vhost":"/","objects":[{"section":"queues","fields":{"vhost":"/","name":"invoices"}}]}`,
 	},
+	{
+		routes: []string{"POST /api/topology/batch"}, members: batchInputs,
+		example: `{"requests":[{"method":"PUT","path":"/api/queues/%2F/invoices","body":{"durable":true}}]}`,
+	},
 	{routes: []string{"POST /api/bin/{id}/undo"}, members: undoInputs, closed: true, example: `{"to":"orders.check","vhost":"/"}`},
 	{routes: []string{"PUT /api/health/mutes/{id}"}, members: muteInputs, closed: true, example: `{"seconds":3600,"reason":"planned import"}`},
 	{

@@ -184,7 +184,12 @@ func (c *call) checkPatternCost(vhost, pattern string) error {
 	if err != nil {
 		return err
 	}
-	if c.s.broker.PolicyPatterns(vhost)+p.Size() > policy.MaxPatterns {
+	added := p.Size()
+	if c.batch != nil {
+		c.batch.patterns[vhost] += added
+		added = c.batch.patterns[vhost]
+	}
+	if c.s.broker.PolicyPatterns(vhost)+added > policy.MaxPatterns {
 		return badRequest("the combined size of the policy patterns in vhost '%s' is too large", vhost)
 	}
 	var names []string

@@ -30,16 +30,20 @@ func putQueue(c *call) error {
 	if len(m.Queue) > policy.MaxName { // RabbitMQ's text ends with a newline
 		return badRequest("queue should be less than %d bytes, actually was %d\n", policy.MaxName, len(m.Queue))
 	}
-	if err := c.resetBody(b); err != nil {
-		return err
-	}
-	return c.on(n, func(c *call) error {
+	declare := func(c *call) error {
 		isNew, err := a.DeclareQueue(m)
 		if err != nil {
 			return err
 		}
 		return c.created(isNew)
-	})
+	}
+	if n.ID == c.s.broker.ID() {
+		return declare(c)
+	}
+	if err := c.resetBody(b); err != nil {
+		return err
+	}
+	return c.on(n, declare)
 }
 
 // patchArguments handles PATCH /api/queues/{vhost}/{queue}/arguments. It sets the given arguments,

@@ -79,6 +79,7 @@ var rights = []struct{ who, method, path, body string }{
 	{policymakers, "GET", "/topology/export/%2F", ""},
 	{policymakers, "POST", "/topology/plan", `{"name":"a","vhost":"/","objects":[]}`},
 	{policymakers, "PUT", "/topology/ownership", `{"name":"a","vhost":"/","objects":[]}`},
+	{policymakers, "POST", "/topology/batch", `{"requests":[{"method":"PUT","path":"/api/policies/%2F/p","body":` + cappingPolicy + `}]}`},
 	{policymakers, "GET", "/preview/pattern/%2F", ""},
 	{policymakers, "GET", "/preview/queues/%2F/q/mirroring", ""},
 	{policymakers, "DELETE", "/policies/%2F/p", ""},

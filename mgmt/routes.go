@@ -190,10 +190,11 @@ var routes = []route{
 	{"GET", "/api/preview/exchanges/{vhost}/{exchange}/routing", vhostLogin, 0, getRouting, "Where a message would go, and why; not in RabbitMQ"},
 	{"GET", "/api/preview/queues/{vhost}/{queue}/mirroring", policies, 0, getMirroringProposal, "A policy that would give one queue three replicas and keep its other settings; not in RabbitMQ"},
 
-	// Topology as code (topology.go, topology_plan.go).
+	// Topology as code (topology.go, topology_plan.go, topology_batch.go).
 	{"GET", "/api/topology/export/{vhost}", policies, 0, exportTopology, "A virtual host's objects without defaults and passwords; used by amqpd export; not in RabbitMQ"},
 	{"POST", "/api/topology/plan", anyLogin, jsonIn | largeIn, planTopology, "The changes that make the broker match a file, and their losses; for a policymaker, or with check for monitoring; used by amqpd apply; not in RabbitMQ"},
 	{"PUT", "/api/topology/ownership", policies, jsonIn | largeIn, putOwnership, "Record that a name owns the objects of a file; used by amqpd apply; not in RabbitMQ"},
+	{"POST", "/api/topology/batch", policies, jsonIn | largeIn, onQueriedNode(postBatch), "Make many requests to one route with one commit, on this node or on node=NAME; used by amqpd apply; not in RabbitMQ"},
 
 	// Standbys (standbys.go).
 	{"GET", "/api/standbys", monitor, 0, getStandbys, "The last report of each standby, with its state; not in RabbitMQ"},

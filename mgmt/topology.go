@@ -96,12 +96,12 @@ func putOwnership(c *call) error {
 		homes = append(homes, "")
 	}
 	c.endTurn() // what follows waits for the cluster
+	var commands []meta.Command
 	for _, home := range homes {
-		for _, command := range ownershipCommands(a.view, a.Name, home, records[home]) {
-			if err := c.apply(command); err != nil {
-				return err
-			}
-		}
+		commands = append(commands, ownershipCommands(a.view, a.Name, home, records[home])...)
+	}
+	if err := c.storeRecords(commands); err != nil {
+		return err
 	}
 	return c.noContent()
 }

@@ -148,6 +148,19 @@ func (t *planTrial) warnOfDeletions() {
 	}
 }
 
+// nameLeaders tells the command on which node each deletion of a queue must run.
+func (t *planTrial) nameLeaders() {
+	for i := range t.plan.Steps {
+		s := &t.plan.Steps[i]
+		if s.Action != topology.Delete || s.Section != document.Queues {
+			continue
+		}
+		if q, exists := t.view.Queue(s.Vhost(), s.Name()); exists {
+			s.Node = t.c.s.nodes.NodeOf(q)
+		}
+	}
+}
+
 // contentsOf says what would go with a deleted object, or returns "" if the broker can prove that nothing would.
 func (t *planTrial) contentsOf(o topology.Object) string {
 	if o.Section == document.Exchanges && o.Text("type") == "x-delayed-message" {

@@ -3,7 +3,9 @@ package mgmt
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 
+	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/definitions/topology"
 )
@@ -18,6 +20,22 @@ func storedOwnership(view *meta.View, owner, home string) json.RawMessage {
 		return p.Value
 	}
 	return nil
+}
+
+// storeRecords commits the commands that store records. A file can have thousands of virtual hosts, so they share commits, as
+// far as the size of a commit allows.
+func (c *call) storeRecords(commands []meta.Command) error {
+	if len(commands) == 0 {
+		return nil
+	}
+	err := c.apply(meta.Batch{Commands: commands})
+	if half := len(commands) / 2; half > 0 && errors.Is(err, cluster.ErrTooLarge) {
+		if err := c.storeRecords(commands[:half]); err != nil {
+			return err
+		}
+		return c.storeRecords(commands[half:])
+	}
+	return err
 }
 
 // ownershipCommands returns the command that stores such a record, or none if that record is stored already.

@@ -85,6 +85,7 @@ func (a *application) makePlan() (*topology.Plan, error) {
 		return nil, err
 	}
 	t.warnOfDeletions()
+	t.nameLeaders()
 	t.warnOfLastBindings(trial.After)
 	t.noteChangedArguments()
 	t.findOverrides(trial)
@@ -110,9 +111,12 @@ func (t *planTrial) yield() error {
 
 // translate converts the plan's steps to commands, and fails for an invalid object.
 func (t *planTrial) translate() error {
-	var declared []topology.Object
+	var declared, bound []topology.Object
 	for _, s := range t.plan.Steps {
-		if isDeclaration(s) {
+		switch {
+		case s.Action == topology.Add && s.Section == document.Bindings:
+			bound = append(bound, s.Object)
+		case isDeclaration(s):
 			declared = append(declared, s.Object)
 		}
 		// A run replaces the limits of a virtual host before it declares a queue, so the old limits must not refuse any.
@@ -125,6 +129,13 @@ func (t *planTrial) translate() error {
 		return err
 	}
 	t.commands = append(t.commands, declarations...)
+	for _, o := range bound { // an import would add no check to those of the rehearsal
+		b, err := bindingOf(o)
+		if err != nil {
+			return o.Errorf("%w", err)
+		}
+		t.commands = append(t.commands, meta.Bind{Binding: b})
+	}
 	var patches []topology.Step
 	for i, s := range t.plan.Steps {
 		if isDeclaration(s) {
@@ -158,11 +169,36 @@ func (t *planTrial) translate() error {
 	return nil
 }
 
+// bindingOf returns the definition of a new binding. It fails for a key or arguments that the definitions would refuse.
+func bindingOf(o topology.Object) (meta.Binding, error) {
+	b := meta.Binding{
+		Vhost: o.Vhost(), Source: o.Text("source"), Destination: o.Text("destination"), DestinationType: o.Text("destination_type"),
+		Key: o.Text("routing_key"),
+	}
+	if len(b.Key) > policy.MaxName {
+		return b, fmt.Errorf("a routing key may have at most %d bytes", policy.MaxName)
+	}
+	if o.Fields["routing_key"] == nil {
+		b.Key = meta.NullKey
+	}
+	arguments, _ := o.Fields["arguments"].(topology.Table)
+	if len(arguments) == 0 {
+		return b, nil
+	}
+	var err error
+	b.Arguments, err = body{"arguments": []byte(jsonText(arguments)), "allow_null": []byte("true")}.table("arguments")
+	if refusal, is := errors.AsType[*apiError](err); is {
+		reason, _ := refusal.reason.AsString()
+		return b, errors.New(reason)
+	}
+	return b, err
+}
+
 func isPatch(s topology.Step) bool {
 	return s.Section == document.Queues && s.Action == topology.Change
 }
 
-// isDeclaration reports whether a step is tried as a part of an import.
+// isDeclaration reports whether a step is tried first, and as a part of an import unless it adds a binding.
 func isDeclaration(s topology.Step) bool {
 	return s.Action != topology.Delete && !isPatch(s) && s.Section != document.Policies && s.Section != document.Parameters
 }
@@ -186,7 +222,7 @@ func (t *planTrial) importCommands(view *meta.View, objects []topology.Object) (
 	}
 	var idle error
 	commands, err := meta.Import(bytes.NewReader(text), view, meta.ImportOptions{
-		Home: t.c.s.broker.ID(), HashPassword: t.c.s.broker.HashPassword,
+		Home: t.c.s.broker.ID(), HashPassword: t.hashPassword,
 		WithoutEffect: func(object, why string) { idle = fmt.Errorf("%s: %s", object, why) },
 	})
 	if at := (*meta.ImportError)(nil); errors.As(err, &at) && at.Index >= 0 {
@@ -195,12 +231,20 @@ func (t *planTrial) importCommands(view *meta.View, objects []topology.Object) (
 	return commands, errors.Join(err, idle)
 }
 
+// hashPassword checks a password for the trial. Nobody logs in with the trial's hash, so it need not be the slow default.
+func (t *planTrial) hashPassword(hashing, password string) (algorithm, hash string, err error) {
+	return t.c.s.broker.HashPassword(cmp.Or(hashing, meta.HashSHA256), password)
+}
+
 // declarationOf returns an object as an item of an import. A queue gets its default type here, because an import makes a classic
 // queue where the arguments do not suit that type, whereas a declaration fails. defaultTypes has those that the file sets.
 func (t *planTrial) declarationOf(o topology.Object, defaultTypes map[string]string) topology.Table {
+	o.Fields = maps.Clone(o.Fields)
 	if o.Section == document.Queues && o.Text("type") == "" && o.Fields["durable"] == true && o.Fields["auto_delete"] == false {
-		o.Fields = maps.Clone(o.Fields)
 		o.Fields["type"] = cmp.Or(defaultTypes[o.Vhost()], t.c.s.broker.DefaultQueueType(o.Vhost()))
+	}
+	if len(o.Table("arguments")) == 0 { // an import takes as long for an empty table as for the rest of an item
+		delete(o.Fields, "arguments")
 	}
 	return o.Declaration()
 }

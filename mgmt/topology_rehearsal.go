@@ -43,26 +43,31 @@ func (t *planTrial) rehearseDeclaration(r *broker.Rehearsal, after *meta.View, s
 	if err != nil {
 		return err
 	}
-	if q, exists := after.Queue(s.Vhost(), s.Name()); exists && s.Section == document.Queues {
-		return r.DeclareQueue(agent, q)
+	switch s.Section {
+	case document.Bindings:
+		return rehearseBinding(r, agent, after, s)
+	case document.Queues:
+		if q, exists := after.Queue(s.Vhost(), s.Name()); exists {
+			return r.DeclareQueue(agent, q)
+		}
+	case document.Exchanges:
+		if x, exists := after.Exchange(s.Vhost(), s.Name()); exists {
+			return r.DeclareExchange(agent, x)
+		}
 	}
-	if x, exists := after.Exchange(s.Vhost(), s.Name()); exists && s.Section == document.Exchanges {
-		return r.DeclareExchange(agent, x)
-	}
-	if s.Section != document.Bindings {
-		return errors.New("the broker would not create it")
-	}
+	return errors.New("the broker would not create it")
+}
+
+func rehearseBinding(r *broker.Rehearsal, agent *broker.Agent, after *meta.View, s topology.Step) error {
 	if matchesNothing(after, s.Object) {
 		return errors.New(`no message has the key null; for the empty key, write "" or leave out routing_key`)
 	}
-	b := &meta.Binding{
-		Vhost: s.Vhost(), Source: s.Text("source"), Destination: s.Text("destination"), DestinationType: s.Text("destination_type"),
-		Key: s.Text("routing_key"),
-	}
-	if err := b.Arguments.UnmarshalJSON([]byte(jsonText(s.Table("arguments")))); err != nil {
+	b, err := bindingOf(s.Object)
+	if err != nil {
 		return err
 	}
-	return r.Bind(agent, b)
+	b.Key = s.Text("routing_key") // the checks take the key null for the empty key
+	return r.Bind(agent, &b)
 }
 
 // checkUnrestricted fails if the route of a step refuses the caller, although the caller has the tag and the permissions for it.

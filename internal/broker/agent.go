@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"sync"
 
 	"amqpd/amqp"
 	"amqpd/exchange"
@@ -35,6 +36,9 @@ type Agent struct {
 	vhost *vhost
 	user  auth.User
 	who   Actor
+
+	checking sync.Mutex
+	checker  *conn // guarded by checking; see Agent.check
 }
 
 // agentPublish tracks what the queues do with an agent's publish. An agent does not wait for a node
@@ -76,10 +80,8 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	t := a.b.acquire()
 	defer a.b.release(t)
 	t.who = a.who
-	c := &conn{
-		b: a.b, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
-		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, who: a.who, batch: t, agent: new(agentPublish),
-	}
+	c := a.newConn()
+	c.batch = t
 	c.out.Close()
 	c.life.gone = make(chan struct{})
 	c.routes.v = a.vhost
@@ -93,6 +95,24 @@ func (a *Agent) withChannel(f func(ch *channel) error) error {
 	ch.reportLocked(a.vhost)
 	c.out.Mu.Unlock()
 	return a.clientError(refuse.Definitions(0, err))
+}
+
+func (a *Agent) newConn() *conn {
+	return &conn{
+		b: a.b, name: "management of " + a.user.Name, protocol: a.who.Via, codec: discardCodec{}, state: running,
+		login: login{user: a.user, operator: a.who.Operator}, vhost: a.vhost, who: a.who, agent: new(agentPublish),
+	}
+}
+
+// check is withChannel for an f that only checks permissions. A plan checks each of many thousand objects, so all checks share
+// one connection.
+func (a *Agent) check(f func(c *conn) error) error {
+	a.checking.Lock()
+	defer a.checking.Unlock()
+	if a.checker == nil {
+		a.checker = a.newConn()
+	}
+	return f(a.checker)
 }
 
 // clientError converts err to nil, an *amqp.Error, or the reason why the cluster could not commit.
@@ -140,8 +160,8 @@ func (a *Agent) MayUseQueue(name string) error {
 
 // MayConfigure checks the permission for declaring or deleting a queue or an exchange. kind is "queue" or "exchange".
 func (a *Agent) MayConfigure(kind, name string) error {
-	return a.withChannel(func(ch *channel) error {
-		if e := ch.c.authorize(amqp.MethodQueueDeclare, configure, kind, name); e != nil {
+	return a.check(func(c *conn) error {
+		if e := c.authorize(amqp.MethodQueueDeclare, configure, kind, name); e != nil {
 			return e
 		}
 		return nil
@@ -150,8 +170,8 @@ func (a *Agent) MayConfigure(kind, name string) error {
 
 // MayBind checks the permissions for adding or removing a binding. Its ends need not exist.
 func (a *Agent) MayBind(b meta.Binding) error {
-	return a.withChannel(func(ch *channel) error {
-		if e := ch.c.mayBind(bindMethods[b.DestinationType][0], &b); e != nil {
+	return a.check(func(c *conn) error {
+		if e := c.mayBind(bindMethods[b.DestinationType][0], &b); e != nil {
 			return e
 		}
 		return nil

@@ -31,6 +31,7 @@ type Actor struct {
 	Destroys *int64
 
 	caller *Caller // see For
+	group  *Group  // see In
 }
 
 // nodeActor is the actor of automatic actions, such as expiring a queue or loading definitions at
@@ -92,7 +93,7 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 			level = slog.LevelDebug
 		}
 	}
-	if _, byOperator := c.(meta.SetQueueArguments); byOperator {
+	if slices.ContainsFunc(defs.Flatten(c, nil), setsArguments) {
 		level = slog.LevelInfo
 	}
 	if !changed || !b.initial.Audit.Enabled(context.Background(), level) {
@@ -110,6 +111,11 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 		}
 		b.audit(level, e)
 	}
+}
+
+func setsArguments(c meta.Command) bool {
+	_, sets := c.(meta.SetQueueArguments)
+	return sets
 }
 
 // lostMessages counts the messages that end with the queues that a change has deleted on this node, by queue ID.

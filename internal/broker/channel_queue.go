@@ -407,6 +407,10 @@ func (ch *channel) deleteIf(q *localQueue, c condition, deleted func(ready int))
 		q.mu.Lock()
 		q.listDue(0, t.now)
 		q.mu.Unlock()
+		if group := t.who.group; group != nil {
+			group.doomed, group.condition = append(group.doomed, q), c
+			return
+		}
 		err = t.b.deleteQueue(q, t, c, func(ready int) {
 			unrouted = ch.c.awaitRetired(t, q)
 			if unrouted == nil && deleted != nil {
@@ -415,6 +419,11 @@ func (ch *channel) deleteIf(q *localQueue, c condition, deleted func(ready int))
 		})
 		err = cmp.Or(err, unrouted)
 	})
+	return q.deleteRefusal(err)
+}
+
+// deleteRefusal gives a client the reason why the condition of its delete does not hold. It returns other errors as they are.
+func (q *localQueue) deleteRefusal(err error) error {
 	switch {
 	case errors.Is(err, errNotEmpty):
 		return amqp.PreconditionFailed(amqp.MethodQueueDelete, "%s not empty", q.resource()).Because(amqp.CauseCondition)
@@ -452,10 +461,15 @@ func (q *queueRef) checkDeleteFlags(id amqp.MethodID, m *amqp.QueueDelete) *amqp
 func (a *Agent) SetQueueArguments(name string, set amqp.Table, remove []string) error {
 	return a.withConfigurable(name, func(c *conn, q *queueRef) error {
 		err := c.setArguments(q, set, remove)
-		if here := q.here(); err == nil && here != nil {
-			return c.awaitLetters(here)
+		here := q.here()
+		if err != nil || here == nil {
+			return err
 		}
-		return err
+		if group := a.who.group; group != nil {
+			group.reconfigured = append(group.reconfigured, here)
+			return nil
+		}
+		return c.awaitLetters(here)
 	})
 }
 

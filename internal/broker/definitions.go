@@ -31,6 +31,8 @@ type definitions struct {
 	declared peer.DeclaredAt
 	// operations has its own lock.
 	operations operationsSeen
+	// declaring is held while a Group checks the limits and commits its queues or exchanges. It is taken before any other lock.
+	declaring sync.Mutex
 }
 
 // followUp is the work that a change leaves for finish: emptying queues, replaying histories and
@@ -66,6 +68,10 @@ func (b *Broker) change(t *batch, c meta.Command) error { return b.changeFor(t, 
 
 // changeFor is like change. owner is the connection that declares an exclusive queue, or nil.
 func (b *Broker) changeFor(t *batch, c meta.Command, owner *conn) error {
+	if group := t.who.group; group != nil {
+		group.add(c)
+		return nil
+	}
 	todo, err := b.propose(t, c, owner)
 	if err != nil {
 		return err

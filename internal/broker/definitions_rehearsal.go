@@ -95,8 +95,6 @@ func (r *Rehearsal) Bind(by *Agent, b *meta.Binding) error {
 		return fmt.Errorf("there is no exchange %q", b.Destination)
 	case b.DestinationType == "queue" && hasQueue && q.Exclusive:
 		return fmt.Errorf("the queue %q is exclusive to a connection", q.Name)
-	case len(b.Key) > policy.MaxName:
-		return fmt.Errorf("a routing key may have at most %d bytes", policy.MaxName)
 	}
 	if err := exchange.ValidateBinding(routedExchange(source), toBinding(b), id); err != nil {
 		return err
@@ -125,5 +123,5 @@ func permitted(by *Agent, check func(*conn) error) error {
 	if by == nil {
 		return nil
 	}
-	return by.withChannel(func(ch *channel) error { return check(ch.c) })
+	return by.check(check)
 }

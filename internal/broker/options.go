@@ -217,6 +217,10 @@ func (b *Broker) queueCap(name string) *amqp.Error {
 	if limit == 0 || !reached(b.state.View().Counts().Queues, limit) {
 		return nil
 	}
+	return errQueueCap(name, limit)
+}
+
+func errQueueCap(name string, limit int) *amqp.Error {
 	return amqp.PreconditionFailed(amqp.MethodQueueDeclare, "cannot declare queue '%s': queue limit in cluster (%d) is reached", name, limit).
 		Because(amqp.CauseLimit)
 }
@@ -227,6 +231,10 @@ func (b *Broker) exchangeCap(vhost, name string) *amqp.Error {
 	if limit == 0 || !reached(b.state.View().Counts().Exchanges, limit) {
 		return nil
 	}
+	return errExchangeCap(vhost, name, limit)
+}
+
+func errExchangeCap(vhost, name string, limit int) *amqp.Error {
 	return amqp.PreconditionFailed(amqp.MethodExchangeDeclare, "cannot declare %s: exchange limit of %d is reached", resource("exchange", vhost, name), limit).
 		Because(amqp.CauseLimit)
 }

@@ -186,13 +186,17 @@ func (v *vhost) withDefaultType(m *amqp.QueueDeclare) amqp.Table {
 
 // queueLimit returns the virtual host's queue limit and whether it is reached.
 func (v *vhost) queueLimit() (limit int64, full bool) {
-	view := v.b.state.View()
-	d, ok := view.Vhost(v.name)
+	return queueLimitOf(v.b.state.View(), v.name, 0)
+}
+
+// queueLimitOf is vhost.queueLimit for a virtual host that is about to get more queues than the view has.
+func queueLimitOf(view *meta.View, vhost string, more int) (limit int64, full bool) {
+	d, ok := view.Vhost(vhost)
 	if !ok {
 		return 0, false
 	}
 	limit, limited := d.Limit(meta.MaxQueues)
-	return limit, limited && int64(view.QueueCount(v.name)) >= limit
+	return limit, limited && int64(view.QueueCount(vhost)+more) >= limit
 }
 
 // exchangeStats returns the counts of an exchange as message_stats.

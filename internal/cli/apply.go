@@ -70,12 +70,11 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if err := c.connect(); err != nil {
 		return err
 	}
-	request, err := file.Request(o.name, c.vhost, c.isVhostGiven)
+	request, err := o.request(c, file)
 	if err != nil {
 		return usageError("%s: %v", args[0], err)
 	}
 	c.node.BeginOperation("apply", request.Name)
-	request.Prune, request.Check = o.prune, o.check
 	scope := "virtual hosts of the file"
 	if names := request.Vhosts(); len(names) == 1 {
 		c.vhost, scope = names[0], "virtual host "+names[0]
@@ -89,7 +88,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 		return err
 	}
 	c.where = place(c.node.ClusterName(c.ctx), scope)
-	shown := o.shown(request, p, file.Notes)
+	shown := o.shown(request.Request, p, file.Notes, c.json)
 	if proceed, err := o.decide(c, p, shown); !proceed {
 		return err
 	}
@@ -101,7 +100,7 @@ func (o *applyOptions) apply(c *call, args []string) error {
 	if len(p.Steps) > 0 {
 		c.watchBin(&removal{isCertain: p.Discards}) // the file may have several virtual hosts
 	}
-	if err := api.Run(request, p); err != nil {
+	if err := api.Run(request, p, terminal.NewSteps(c.errOut, "Applying", "change")); err != nil {
 		return fmt.Errorf("%w; the same command continues from there", err)
 	}
 	if len(p.Steps) == 0 {
@@ -111,8 +110,18 @@ func (o *applyOptions) apply(c *call, args []string) error {
 		terminal.Number(int64(p.Count(topology.Add))), terminal.Number(int64(p.Count(topology.Change))), terminal.Number(int64(p.Count(topology.Delete))))
 }
 
+func (o *applyOptions) request(c *call, file *topology.File) (applyRequest, error) {
+	r, err := file.Request(o.name, c.vhost, c.isVhostGiven)
+	if err != nil {
+		return applyRequest{}, err
+	}
+	r.Prune, r.Check = o.prune, o.check
+	text, err := r.JSON()
+	return applyRequest{r, text}, err
+}
+
 // checkStillHarmless plans a request again after a question, because messages may have arrived while the question was open.
-func checkStillHarmless(c *call, api topologyAPI, request *topology.Request) error {
+func checkStillHarmless(c *call, api topologyAPI, request applyRequest) error {
 	p, err := api.Plan(request)
 	if err != nil || !p.Discards {
 		return err
@@ -140,7 +149,7 @@ func (c *call) readTopology(name string) (*topology.File, error) {
 }
 
 // shown returns a plan in the form that confirm shows. Its JSON form has no fields of objects, because those include passwords.
-func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []string) plan {
+func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []string, withJSON bool) plan {
 	shown := plan{question: "Apply these changes?", effects: p.Diff(r.Vhost == ""), losses: p.Warnings}
 	if n := p.Count(topology.Delete); n > 0 {
 		shown.losses = append(shown.losses, terminal.Counted(int64(n), "object")+" will be deleted.")
@@ -153,8 +162,8 @@ func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []
 		shown.effects = append(shown.effects, "! "+conflict)
 	}
 	steps, unpruned := []object{}, []string{}
-	for _, s := range p.Steps {
-		steps = append(steps, object{"action": s.Action, "vhost": s.Home(), "object": s.String(), "details": append([]string{}, s.Details()...)})
+	if withJSON {
+		steps = stepsAsJSON(p)
 	}
 	for _, left := range p.Unpruned {
 		unpruned = append(unpruned, left.String())
@@ -175,6 +184,14 @@ func (o *applyOptions) shown(r *topology.Request, p *topology.Plan, fileNotes []
 		"conflicts": append([]string{}, p.Conflicts...),
 	}
 	return shown
+}
+
+func stepsAsJSON(p *topology.Plan) []object {
+	steps := []object{}
+	for _, s := range p.Steps {
+		steps = append(steps, object{"action": s.Action, "vhost": s.Home(), "object": s.String(), "details": append([]string{}, s.Details()...)})
+	}
+	return steps
 }
 
 // decide shows a plan, and reports whether to carry it out.

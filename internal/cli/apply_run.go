@@ -1,24 +1,34 @@
 package cli
 
 import (
+	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
-	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"amqpd/internal/api/nodeclient"
 	"amqpd/internal/definitions/document"
 	"amqpd/internal/definitions/topology"
+	"amqpd/internal/plumbing/terminal"
 )
 
 // topologyAPI makes the requests of amqpd apply and amqpd export. The function sends a request to a node's HTTP API
 // with body as JSON, and decodes the response into answer. Both may be nil.
 type topologyAPI func(method, path string, body, answer any) error
 
+// applyRequest is a request with its JSON, which a run sends several times.
+type applyRequest struct {
+	*topology.Request
+	text []byte
+}
+
 // Plan asks the node for the plan of a request.
-func (api topologyAPI) Plan(r *topology.Request) (*topology.Plan, error) {
+func (api topologyAPI) Plan(r applyRequest) (*topology.Plan, error) {
 	p := new(topology.Plan)
-	return p, api(http.MethodPost, "/api/topology/plan", r, p)
+	return p, api(http.MethodPost, "/api/topology/plan", bytes.NewReader(r.text), p)
 }
 
 // Export asks the node for the topology of a virtual host.
@@ -27,8 +37,30 @@ func (api topologyAPI) Export(vhost string) (*topology.Export, error) {
 	return x, api(http.MethodGet, nodeclient.Path("topology", "export", vhost), nil, x)
 }
 
-// Run carries out a plan. It stops at the first step that fails.
-func (api topologyAPI) Run(r *topology.Request, p *topology.Plan) error {
+const (
+	// stepsPerBatch is the most requests that a node takes in one batch.
+	stepsPerBatch = 1000
+	// usersPerBatch is lower, because the hash of a password is slow on purpose, and a request must end before its timeout.
+	usersPerBatch = 100
+)
+
+// applyRun carries out a plan.
+type applyRun struct {
+	api         topologyAPI
+	bar         *terminal.Progress
+	done, total int
+	lacksBatch  bool                // the node runs a release without batches
+	bindingKeys map[string][]string // see findBindings
+}
+
+// Run carries out a plan, and shows its progress on bar. It stops at the first step that fails.
+func (api topologyAPI) Run(r applyRequest, p *topology.Plan, bar *terminal.Progress) error {
+	steps := slices.DeleteFunc(slices.Clone(p.Steps), p.GoesWithItsQueue())
+	x := &applyRun{api: api, bar: bar, total: len(steps)}
+	if x.total > stepsPerBatch {
+		bar.Begin(int64(x.total))
+	}
+	defer bar.End()
 	// The objects are claimed before they are created, so that an interrupted run leaves none without an owner. A virtual host
 	// holds its own records, so it must exist first. The last claim forgets what was deleted.
 	stages := []func(topology.Step) bool{
@@ -37,59 +69,139 @@ func (api topologyAPI) Run(r *topology.Request, p *topology.Plan) error {
 		func(s topology.Step) bool { return s.OfCaller && s.Section != document.Users },
 		func(s topology.Step) bool { return s.OfCaller && s.Section == document.Users },
 	}
-	done, goesWithItsQueue := 0, p.GoesWithItsQueue()
 	for stage, includes := range stages {
-		for _, s := range p.Steps {
-			if !includes(s) || goesWithItsQueue(s) {
-				continue
-			}
-			if err := api.make(s); err != nil {
-				return fmt.Errorf("stopped after %d of %d changes, at the %s: %w", done, len(p.Steps), s.Object, err)
-			}
-			done++
+		if err := x.makeAll(slices.DeleteFunc(slices.Clone(steps), func(s topology.Step) bool { return !includes(s) })); err != nil {
+			return err
 		}
 		if stage == 0 || (stage == 1 && p.Count(topology.Delete) > 0) {
-			if err := api(http.MethodPut, "/api/topology/ownership", r, nil); err != nil {
-				return fmt.Errorf("stopped after %d of %d changes, while recording what %q owns: %w", done, len(p.Steps), r.Name, err)
+			if err := api(http.MethodPut, "/api/topology/ownership", bytes.NewReader(r.text), nil); err != nil {
+				return x.stopped(fmt.Sprintf("while recording what %q owns", r.Name), err)
 			}
 		}
 	}
 	return nil
 }
 
-func (api topologyAPI) make(s topology.Step) error {
-	if s.Action == topology.Delete {
-		err := api.delete(s)
-		if nodeclient.HasStatus(err, http.StatusNotFound) && api.lacks(s.Object) { // a queue whose node is down is not found either
-			return nil
-		}
-		return err
-	}
-	switch {
-	case s.Section == document.Bindings:
-		return api(http.MethodPost, pathOfObject(s.Object), declarationBody(s.Object), nil)
-	case s.Section == document.Queues && s.Action == topology.Change:
-		arguments, remove := s.ArgumentChanges()
-		for _, name := range remove {
-			arguments[name] = nil
-		}
-		return api(http.MethodPatch, pathOfObject(s.Object)+"/arguments", topology.Table{"arguments": arguments}, nil)
-	case s.Section == document.Queues, s.Section == document.Exchanges:
-		return api(http.MethodPut, pathOfObject(s.Object), declarationBody(s.Object), nil)
-	case s.Section == document.Vhosts:
-		return api.putVhost(s)
-	case s.Section == document.Users:
-		return api.putUser(s)
-	}
-	return api(http.MethodPut, pathOfObject(s.Object), s.Fields, nil)
+func (x *applyRun) stopped(where string, err error) error {
+	return fmt.Errorf("stopped after %d of %d changes, %s: %w", x.done, x.total, where, err)
 }
 
-// declarationBody returns the body that declares a queue, an exchange or a binding. A client can give an argument no value, as
-// in a binding that matches any value of a header, but the HTTP API takes null for that only on request.
-func declarationBody(o topology.Object) topology.Table {
-	body := maps.Clone(o.Declaration())
-	body["allow_null"] = true
-	return body
+// makeAll makes steps in their order. Neighbours that use the same route of the HTTP API go into batches.
+func (x *applyRun) makeAll(steps []topology.Step) error {
+	for len(steps) > 0 {
+		n := 1
+		for n < len(steps) && shareRoute(steps[0], steps[n]) {
+			n++
+		}
+		if err := x.makeAlike(steps[:n]); err != nil {
+			return err
+		}
+		steps = steps[n:]
+	}
+	return nil
+}
+
+func shareRoute(a, b topology.Step) bool {
+	return a.Section == b.Section && a.Action == b.Action && fitsBatch(a) && fitsBatch(b)
+}
+
+// fitsBatch reports whether a step takes one request, and one that a node accepts in a batch.
+func fitsBatch(s topology.Step) bool {
+	switch s.Section {
+	case document.Parameters:
+		return false
+	case document.Queues:
+		return !s.Discards
+	case document.Vhosts, document.Users:
+		return !s.OfCaller && len(callsOf(s)) == 1
+	}
+	return !s.OfCaller
+}
+
+// makeAlike makes steps that use the same route. Only the node that leads a queue can delete it, so each node gets its own batches.
+func (x *applyRun) makeAlike(steps []topology.Step) error {
+	if first := steps[0]; first.Section == document.Bindings && first.Action == topology.Delete {
+		if err := x.findBindings(steps); err != nil {
+			return x.stopped(fmt.Sprint("at the ", first.Object), err)
+		}
+	}
+	slices.SortStableFunc(steps, func(a, b topology.Step) int { return cmp.Compare(a.Node, b.Node) })
+	most := stepsPerBatch
+	if steps[0].Section == document.Users {
+		most = usersPerBatch
+	}
+	for len(steps) > 0 {
+		n := 1
+		for n < min(len(steps), most) && steps[n].Node == steps[0].Node {
+			n++
+		}
+		if err := x.makeBatch(steps[:n]); err != nil {
+			return err
+		}
+		steps = steps[n:]
+	}
+	return nil
+}
+
+// makeBatch makes steps with one commit. If the node refuses the batch, it tries the two halves. That ends at the step which
+// is the cause, and that step's own request gives the error. The cause may also be harmless, such as a binding that is gone already.
+func (x *applyRun) makeBatch(steps []topology.Step) error {
+	if len(steps) == 1 {
+		if err := x.makeOne(steps[0]); err != nil {
+			return x.stopped(fmt.Sprint("at the ", steps[0].Object), err)
+		}
+		x.count(1)
+		return nil
+	}
+	if !x.lacksBatch {
+		err := x.sendBatch(steps)
+		if err == nil {
+			x.count(len(steps))
+			return nil
+		}
+		refusal, isRefusal := errors.AsType[*nodeclient.Error](err)
+		if !isRefusal || refusal.Status >= http.StatusInternalServerError {
+			return x.stopped(fmt.Sprintf("at the %s and %d more", steps[0].Object, len(steps)-1), err)
+		}
+		x.lacksBatch = refusal.Status == http.StatusMethodNotAllowed
+	}
+	half := len(steps) / 2
+	if err := x.makeBatch(steps[:half]); err != nil {
+		return err
+	}
+	return x.makeBatch(steps[half:])
+}
+
+func (x *applyRun) sendBatch(steps []topology.Step) error {
+	var batch topology.Batch[topology.Table]
+	for _, s := range steps {
+		batch.Requests = append(batch.Requests, x.callsOf(s)...)
+	}
+	if len(batch.Requests) == 0 {
+		return nil
+	}
+	return x.api(http.MethodPost, "/api/topology/batch?node="+url.QueryEscape(steps[0].Node), batch, nil)
+}
+
+func (x *applyRun) count(steps int) {
+	x.done += steps
+	x.bar.Set(int64(x.done), int64(x.total))
+}
+
+func (x *applyRun) makeOne(s topology.Step) error {
+	for _, c := range x.callsOf(s) {
+		var body any // a nil table would be sent as null
+		if c.Body != nil {
+			body = c.Body
+		}
+		err := x.api(c.Method, c.Path, body, nil)
+		// A queue whose node is down is not found either.
+		isGone := s.Action == topology.Delete && nodeclient.HasStatus(err, http.StatusNotFound) && x.api.lacks(s.Object)
+		if err != nil && !isGone {
+			return err
+		}
+	}
+	return nil
 }
 
 // lacks reports whether an object that could not be deleted is gone already.
@@ -97,82 +209,35 @@ func (api topologyAPI) lacks(o topology.Object) bool {
 	return o.Section != document.Queues || nodeclient.HasStatus(api(http.MethodGet, pathOfObject(o)+"?columns=name", nil, nil), http.StatusNotFound)
 }
 
-func (api topologyAPI) putVhost(s topology.Step) error {
-	if err := api(http.MethodPut, pathOfObject(s.Object), s.Fields, nil); err != nil {
-		return err
-	}
-	was, is := s.Before["protected_from_deletion"] == true, s.Fields["protected_from_deletion"] == true
-	switch {
-	case was == is:
-		return nil
-	case is:
-		return api(http.MethodPost, pathOfObject(s.Object)+"/deletion/protection", nil, nil)
-	}
-	return api(http.MethodDelete, pathOfObject(s.Object)+"/deletion/protection", nil, nil)
-}
-
-func (api topologyAPI) putUser(s topology.Step) error {
-	for _, limit := range slices.Sorted(maps.Keys(document.TableOf(s.Before["limits"]))) {
-		if _, stays := s.Table("limits")[limit]; stays {
+// findBindings sets bindingKeys for steps that delete bindings. The API addresses a binding by a key that only the node can compute.
+func (x *applyRun) findBindings(steps []topology.Step) error {
+	x.bindingKeys = map[string][]string{}
+	isListed := map[string]bool{}
+	for _, s := range steps {
+		if isListed[s.Vhost()] {
 			continue
 		}
-		if err := api(http.MethodDelete, nodeclient.Path("user-limits", s.Name(), limit), nil, nil); err != nil {
+		isListed[s.Vhost()] = true
+		var all []topology.Table
+		err := x.api(http.MethodGet, nodeclient.Path("bindings", s.Vhost()), nil, &all)
+		if err != nil && !nodeclient.HasStatus(err, http.StatusNotFound) {
 			return err
 		}
-	}
-	return api(http.MethodPut, pathOfObject(s.Object), s.Fields, nil)
-}
-
-func (api topologyAPI) delete(s topology.Step) error {
-	path := pathOfObject(s.Object)
-	switch {
-	case s.Section == document.Bindings:
-		return api.unbind(s.Object)
-	case s.Section == document.TopicPermissions:
-		path = nodeclient.Path("topic-permissions", s.Vhost(), s.Text("user"), s.Text("exchange"))
-	case s.Section == document.Exchanges: // somebody may have bound it since the plan
-		path += "?if-unused=true"
-	case s.Section == document.Queues && !s.Discards:
-		path += "?if-empty=true&strict=true&if-unused=true"
-	}
-	return api(http.MethodDelete, path, nil, nil)
-}
-
-// unbind deletes a binding. The API addresses a binding by a key that only the node can compute.
-func (api topologyAPI) unbind(o topology.Object) error {
-	var between []topology.Table
-	if err := api(http.MethodGet, pathOfObject(o), nil, &between); err != nil {
-		return err
-	}
-	for _, fields := range between {
-		if !o.Is(topology.Object{Section: document.Bindings, Fields: fields}) {
-			continue
-		}
-		if err := api(http.MethodDelete, pathOfObject(o, document.Text(fields["properties_key"])), nil, nil); err != nil {
-			return err
+		for _, fields := range all {
+			id := topology.Object{Section: document.Bindings, Fields: fields}.ID()
+			x.bindingKeys[id] = append(x.bindingKeys[id], document.Text(fields["properties_key"]))
 		}
 	}
 	return nil
 }
 
-// pathOfObject returns the path of an object in the HTTP API, with further segments.
-func pathOfObject(o topology.Object, more ...string) string {
-	var parts []string
-	switch {
-	case o.Section == document.Vhosts, o.Section == document.Users:
-		parts = []string{o.Section, o.Name()}
-	case o.Section == document.Permissions:
-		parts = []string{"permissions", o.Vhost(), o.Text("user")}
-	case o.Section == document.TopicPermissions:
-		parts = []string{"topic-permissions", o.Vhost(), o.Text("user")}
-	case o.Section == document.GlobalParameters:
-		parts = []string{"global-parameters", o.Name()}
-	case o.Section == document.Bindings:
-		parts = []string{"bindings", o.Vhost(), "e", o.Text("source"), o.Text("destination_type")[:1], o.Text("destination")}
-	case o.Section == document.Parameters:
-		parts = []string{"parameters", o.Text("component"), o.Vhost(), o.Name()}
-	default:
-		parts = []string{o.Section, o.Vhost(), o.Name()}
+// callsOf returns the requests that make any step. Several bindings may differ only in the types of their arguments.
+func (x *applyRun) callsOf(s topology.Step) (calls []apiCall) {
+	if s.Section != document.Bindings || s.Action != topology.Delete {
+		return callsOf(s)
 	}
-	return nodeclient.Path(append(parts, more...)...)
+	for _, key := range x.bindingKeys[s.ID()] {
+		calls = append(calls, apiCall{Method: http.MethodDelete, Path: pathOfObject(s.Object, key)})
+	}
+	return calls
 }

@@ -127,6 +127,7 @@ func TestApply_RefusesABadFileBeforeAnyChange(t *testing.T) {
 	} {
 		n.refuses(cause, file, "shop", "--prune", "--yes", "--discard")
 	}
+	n.refuses("line 3: binding", first+"bindings: [{source: orders, destination: new, routing_key: "+strings.Repeat("k", 256)+"}]\n", "shop")
 }
 
 func TestApply_NamesLosses(t *testing.T) {

@@ -79,9 +79,11 @@ func (c *call) showAndAsk(k consent, p plan) (bool, error) {
 	if k.dryRun { // the plan is the result
 		to = c.out
 	}
+	var effects strings.Builder // a plan can have many thousand lines, and each write is a system call
 	for _, effect := range p.effects {
-		fmt.Fprintln(to, terminal.Printable(effect))
+		effects.WriteString(terminal.Printable(effect) + "\n")
 	}
+	fmt.Fprint(to, effects.String())
 	for _, loss := range p.losses {
 		fmt.Fprintln(to, "Warning: "+terminal.Printable(loss))
 	}

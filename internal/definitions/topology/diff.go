@@ -32,17 +32,18 @@ func (s Step) Details() (lines []string) {
 		return nil
 	}
 	before, after := s.settings(s.Before), s.settings(s.Fields)
-	shownBefore, shownAfter := s.settings(maskedFields(s.Before)), s.settings(maskedFields(s.Fields))
 	all := maps.Clone(before)
 	maps.Copy(all, after)
+	maps.DeleteFunc(all, func(name string, _ any) bool { return !s.changes(name, before, after) })
+	if len(all) == 0 {
+		return nil
+	}
+	shownBefore, shownAfter := s.settings(maskedFields(s.Before)), s.settings(maskedFields(s.Fields))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		was, had := before[name]
-		is, has := after[name]
-		f, _ := s.section().field(name)
+		_, had := before[name]
+		_, has := after[name]
 		shownWas, shownIs := encode(shownBefore[name]), encode(shownAfter[name])
 		switch {
-		case had && has && encode(was) == encode(is):
-		case s.Action == Add && f.usual != nil && encode(is) == encode(f.usual):
 		case s.Section == document.Users && name == "password":
 			lines = append(lines, "password: "+mask)
 		case !had:
@@ -56,6 +57,16 @@ func (s Step) Details() (lines []string) {
 		}
 	}
 	return lines
+}
+
+// changes reports whether a setting differs from what it was, or for a new object from its default.
+func (s Step) changes(name string, before, after Table) bool {
+	was, had := before[name]
+	is, has := after[name]
+	if f, _ := s.section().field(name); s.Action == Add {
+		was, had = f.usual, f.usual != nil
+	}
+	return !had || !has || encode(was) != encode(is)
 }
 
 // settings returns the fields that do not name an object, with the members of its tables as fields of their own.

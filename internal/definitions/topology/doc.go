@@ -13,12 +13,13 @@
 //	prune.go      which objects may be deleted
 //	record.go     which objects a name owns
 //	diff.go       a step as text
+//	batch.go      requests that share a commit
 //
 // The command reads the file and sends its objects to a node. The node makes the plan, because only a node can check the
 // caller's permissions and preview the losses, and because the records of ownership never leave the broker. The command then
-// makes each change through the ordinary route of the HTTP API for that object (internal/cli/apply_run.go).
-// So it can do nothing that its user could not
-// do by hand, and the audit trail has every change.
+// makes each change through the ordinary route of the HTTP API for that object (internal/cli/apply_calls.go). So it can do nothing
+// that its user could not do by hand, and the audit trail has every change. Neighbouring steps that use the same route travel
+// as one batch, for which the node runs that route's handler many times and commits once (mgmt/topology_batch.go).
 //
 // No step depends on the memory of an earlier one. A run that was interrupted is completed by the next run, which makes a new plan.
 package topology

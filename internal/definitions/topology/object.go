@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -152,17 +153,14 @@ func (o Object) isParameter(component string) bool {
 	return o.Section == document.Parameters && o.Text("component") == component
 }
 
-// id identifies an object among all objects of a broker.
-func (o Object) id() string {
-	identity := o.section().Identity
-	values := make([]any, len(identity))
-	for i, field := range identity {
-		values[i] = o.Fields[field]
+// ID identifies an object among all objects of a broker.
+func (o Object) ID() string {
+	id, separator := append(make([]byte, 0, 128), o.Section...), byte('[')
+	for _, field := range o.section().Identity {
+		id, separator = appendEncoded(append(id, separator), o.Fields[field]), ','
 	}
-	return idOf(o.Section, values...)
+	return string(append(id, ']'))
 }
-
-func idOf(section string, values ...any) string { return section + encode(values) }
 
 // ends returns the source and the destination of a binding.
 func (o Object) ends() (source, destination Object) {
@@ -179,9 +177,6 @@ func (o Object) needs() (all []Object) {
 }
 
 func objectOf(r document.Ref) Object { return Object{Section: r.Section, Fields: r.Fields} }
-
-// Is reports whether two objects have the same identity.
-func (o Object) Is(other Object) bool { return o.id() == other.id() }
 
 // Declaration returns the fields with which the object is declared. The broker takes the type of a queue only as an argument.
 func (o Object) Declaration() Table {
@@ -300,13 +295,30 @@ func tagList(value any) []any {
 }
 
 // encode returns a value as JSON in which equal values have the same text, such as 1.50 and 1.5.
-func encode(value any) string {
-	var out strings.Builder
+func encode(value any) string { return string(appendEncoded(nil, value)) }
+
+// appendEncoded is encode for a buffer. A plan encodes the identity of each object many times, so the usual values take a short way.
+func appendEncoded(text []byte, value any) []byte {
+	switch v := value.(type) {
+	case string:
+		if !strings.ContainsFunc(v, mayNeedEscape) {
+			return append(append(append(text, '"'), v...), '"')
+		}
+	case bool:
+		return strconv.AppendBool(text, v)
+	case Table:
+		if len(v) == 0 {
+			return append(text, "{}"...)
+		}
+	}
+	var out bytes.Buffer
 	encoder := json.NewEncoder(&out)
 	encoder.SetEscapeHTML(false)
 	_ = encoder.Encode(mapLeaves(value, plainNumber)) // the value was decoded from JSON or YAML
-	return strings.TrimSuffix(out.String(), "\n")
+	return append(text, bytes.TrimSuffix(out.Bytes(), []byte("\n"))...)
 }
+
+func mayNeedEscape(r rune) bool { return r < ' ' || r > '~' || r == '"' || r == '\\' }
 
 func plainNumber(value any) any {
 	n, isNumber := value.(json.Number)

@@ -47,6 +47,8 @@ type Step struct {
 	Discards bool `json:"discards,omitempty"`
 	// OfCaller means that the step changes the login or a permission of the user who asks. That can lock the user out, so it comes last.
 	OfCaller bool `json:"of_caller,omitempty"`
+	// Node is the node that leads the queue which the step deletes.
+	Node string `json:"node,omitempty"`
 }
 
 // Plan says how to make a broker match a file.
@@ -67,11 +69,11 @@ type Plan struct {
 //
 // Additions come before changes, and deletions come last. So a binding that is replaced is never missing.
 func Make(r *Request, b *Broker) (*Plan, error) {
-	present, wanted := byID(b.Objects), map[string]Object{}
+	present, wanted := byID(b.Objects), make(map[string]Object, len(r.Objects))
 	p := &Plan{}
 	var adopted []Object
 	for _, o := range sorted(r.Objects) {
-		id := o.id()
+		id := o.ID()
 		if first, isRepeated := wanted[id]; isRepeated {
 			if encode(first.Fields) != encode(o.Fields) {
 				return nil, o.Errorf("line %d defines it in another way", first.Line)
@@ -112,7 +114,7 @@ func Make(r *Request, b *Broker) (*Plan, error) {
 func byID(objects []Object) map[string]Object {
 	all := make(map[string]Object, len(objects))
 	for _, o := range objects {
-		all[o.id()] = o
+		all[o.ID()] = o
 	}
 	return all
 }
@@ -143,16 +145,16 @@ func (s Step) phase() int {
 // priority orders the steps of one phase. Policies are set from the highest priority down and deleted from the lowest up, so that
 // a queue does not pass through a policy that another one outranks.
 func (s Step) priority() int64 {
+	if !s.IsPolicy() {
+		return 0
+	}
 	fields := s.Fields
 	if s.Section == document.Parameters {
 		fields = s.Table("value")
 	}
 	number, _ := fields["priority"].(json.Number)
 	n, _ := number.Int64()
-	switch {
-	case !s.IsPolicy():
-		return 0
-	case s.Action == Delete:
+	if s.Action == Delete {
 		return -n
 	}
 	return n
@@ -163,14 +165,14 @@ var builtInExchanges = []string{"amq.direct", "amq.fanout", "amq.topic", "amq.he
 
 // checkExists fails if an object is neither on the broker nor in the file.
 func checkExists(o Object, present, wanted map[string]Object) error {
-	id := o.id()
+	id := o.ID()
 	isBuiltIn := o.Section == document.Exchanges && (slices.Contains(builtInExchanges, o.Name()) || strings.HasPrefix(o.Name(), "amq.rabbitmq."))
 	if present[id].Fields != nil || wanted[id].Fields != nil || isBuiltIn {
 		return nil
 	}
 	for _, form := range []norm.Form{norm.NFC, norm.NFD} { // an accented letter has two encodings, which look the same
 		twin := o.with("name", form.String(o.Name()))
-		if present[twin.id()].Fields != nil || wanted[twin.id()].Fields != nil {
+		if present[twin.ID()].Fields != nil || wanted[twin.ID()].Fields != nil {
 			return o.Errorf("its name is %+q here, but %+q where it is defined; write the accents in the same way", o.Name(), twin.Name())
 		}
 	}

@@ -33,7 +33,7 @@ func (p *Plan) leftovers(b *Broker, wanted map[string]Object) []Object {
 	x := pruner{doomed: map[string]bool{}}
 	var left []Object
 	for _, o := range b.Objects {
-		if id := o.id(); b.Owned[keyOf(id)] && wanted[id].Fields == nil && o.Section != document.Vhosts {
+		if id := o.ID(); b.Owned[keyOf(id)] && wanted[id].Fields == nil && o.Section != document.Vhosts {
 			x.doomed[id] = true
 			left = append(left, o)
 		}
@@ -63,11 +63,11 @@ func (p *Plan) leftovers(b *Broker, wanted map[string]Object) []Object {
 		p.Notes = append(p.Notes, fmt.Sprintf("%d more objects stay for such reasons.", more))
 	}
 	slices.Reverse(left)
-	return slices.DeleteFunc(left, func(o Object) bool { return !x.doomed[o.id()] })
+	return slices.DeleteFunc(left, func(o Object) bool { return !x.doomed[o.ID()] })
 }
 
 func (x *pruner) keep(o Object, why string) {
-	if id := o.id(); x.doomed[id] {
+	if id := o.ID(); x.doomed[id] {
 		delete(x.doomed, id)
 		x.notes = append(x.notes, fmt.Sprintf("The %s is no longer in the file, but stays, because %s.", o, why))
 	}
@@ -76,11 +76,11 @@ func (x *pruner) keep(o Object, why string) {
 // keepNeeded keeps the ends of every binding that stays, and the user of every permission that stays.
 func (x *pruner) keepNeeded(all []Object) {
 	for _, o := range all {
-		if x.doomed[o.id()] {
+		if x.doomed[o.ID()] {
 			continue
 		}
 		for _, needed := range o.needs() {
-			if x.doomed[needed.id()] {
+			if x.doomed[needed.ID()] {
 				x.keep(needed, fmt.Sprintf("the %s still needs it", o))
 			}
 		}
@@ -91,8 +91,8 @@ func (x *pruner) keepNeeded(all []Object) {
 func (x *pruner) keepLastBindings(all []Object) {
 	atRisk := map[string]bool{}
 	for _, o := range all {
-		if o.Section == document.Exchanges && o.Fields["auto_delete"] == true && !x.doomed[o.id()] {
-			atRisk[o.id()] = true
+		if o.Section == document.Exchanges && o.Fields["auto_delete"] == true && !x.doomed[o.ID()] {
+			atRisk[o.ID()] = true
 		}
 	}
 	if len(atRisk) == 0 {
@@ -100,13 +100,13 @@ func (x *pruner) keepLastBindings(all []Object) {
 	}
 	for _, doomed := range []bool{false, true} { // the bindings that stay anyway are counted first
 		for _, o := range all {
-			if o.Section != document.Bindings || x.doomed[o.id()] != doomed {
+			if o.Section != document.Bindings || x.doomed[o.ID()] != doomed {
 				continue
 			}
 			source, _ := o.ends()
-			if atRisk[source.id()] {
+			if atRisk[source.ID()] {
 				x.keep(o, "its auto-delete exchange would be deleted with it")
-				delete(atRisk, source.id())
+				delete(atRisk, source.ID())
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func (p *Plan) GoesWithItsQueue() func(Step) bool {
 	deleted := map[string]bool{}
 	for _, s := range p.Steps {
 		if s.Action == Delete && s.Section == document.Queues {
-			deleted[s.id()] = true
+			deleted[s.ID()] = true
 		}
 	}
 	return func(s Step) bool {
@@ -126,6 +126,6 @@ func (p *Plan) GoesWithItsQueue() func(Step) bool {
 			return false
 		}
 		_, destination := s.ends()
-		return deleted[destination.id()]
+		return deleted[destination.ID()]
 	}
 }

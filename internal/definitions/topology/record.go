@@ -24,7 +24,7 @@ func keyOf(id string) key {
 type Record map[key]bool
 
 // Has reports whether an object is in the record.
-func (r Record) Has(o Object) bool { return r[keyOf(o.id())] }
+func (r Record) Has(o Object) bool { return r[keyOf(o.ID())] }
 
 // Add adds the objects in the value of a parameter. A damaged value adds nothing, so nothing is deleted because of it.
 func (r Record) Add(value json.RawMessage) {
@@ -56,7 +56,7 @@ func Records(r *Request, b *Broker) map[string]Record {
 		if records[o.Home()] == nil {
 			records[o.Home()] = Record{}
 		}
-		records[o.Home()][keyOf(o.id())] = true
+		records[o.Home()][keyOf(o.ID())] = true
 	}
 	for _, o := range r.Objects {
 		add(o)

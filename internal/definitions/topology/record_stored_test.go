@@ -17,7 +17,7 @@ func TestRecord_HashesNeverChange(t *testing.T) {
 	}
 	r := Record{}
 	for _, o := range FromExport(export, "v") {
-		r[keyOf(o.id())] = true
+		r[keyOf(o.ID())] = true
 	}
 	const want = `"BzSK3ojTyk4s6iHiFYv8X1fU1vsK2sU/gnNHmrcrlX+5qQfZC/4aXb1yZRkLd1ah1y2Gf79v/lreyNxaYp7tu+NOzR+XbfbA5jpu6TApXWE="`
 	if got := string(r.Value()); got != want {

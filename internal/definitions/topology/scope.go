@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,22 @@ type Request struct {
 	Prune   bool     `json:"prune,omitempty"`
 	// Check means that the plan will not be carried out, so the user needs no right to make its changes.
 	Check bool `json:"check,omitempty"`
+}
+
+// JSON returns the body of the request. It leaves out the fields that have their defaults, because Check fills them in again.
+func (r *Request) JSON() ([]byte, error) {
+	short := *r
+	short.Objects = slices.Clone(r.Objects)
+	for i, o := range r.Objects {
+		fields := Table{}
+		for _, f := range o.section().fields {
+			if value, has := o.Fields[f.name]; has && (f.usual == nil || encode(value) != encode(f.usual)) {
+				fields[f.name] = value
+			}
+		}
+		short.Objects[i].Fields = fields
+	}
+	return json.Marshal(short)
 }
 
 func (o Object) lacksVhost() bool {

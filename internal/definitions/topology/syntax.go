@@ -50,12 +50,11 @@ func parseYAML(content []byte) (*yaml.Node, error) {
 	return root, err
 }
 
-// jsonParser converts JSON to nodes. The YAML library cannot do that, because it refuses some of JSON's escapes.
+// jsonParser converts valid JSON to nodes. The YAML library cannot do that, because it refuses some of JSON's escapes, and
+// json.Decoder.Token takes ten times as long.
 type jsonParser struct {
-	*json.Decoder
-	content []byte
-	counted int64 // the offset up to which line counts
-	line    int
+	rest string
+	line int
 }
 
 func parseJSON(content []byte) (*yaml.Node, error) {
@@ -63,52 +62,59 @@ func parseJSON(content []byte) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := jsonParser{Decoder: json.NewDecoder(bytes.NewReader(content)), content: content, line: 1}
-	p.UseNumber()
-	return p.node()
+	p := jsonParser{rest: string(content), line: 1}
+	return p.node(), nil
 }
 
-func (p *jsonParser) node() (*yaml.Node, error) {
-	token, err := p.Token()
-	if err != nil {
-		return nil, err
+// node returns the next key or value, or nil at the end of an object or an array.
+func (p *jsonParser) node() *yaml.Node {
+	start := strings.TrimLeft(p.rest, ",: \t\r\n")
+	p.line += strings.Count(p.rest[:len(p.rest)-len(start)], "\n")
+	p.rest = start
+	switch p.rest[0] {
+	case '}', ']':
+		p.take(1)
+		return nil
+	case '{':
+		return p.collection(yaml.MappingNode)
+	case '[':
+		return p.collection(yaml.SequenceNode)
+	case '"':
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Line: p.line, Value: p.text()}
 	}
-	p.line += bytes.Count(p.content[p.counted:p.InputOffset()], []byte("\n"))
-	p.counted = p.InputOffset()
-	delimiter, nests := token.(json.Delim)
-	if !nests {
-		n := scalarNode(token)
-		n.Line = p.line
-		if n.Tag == "!!str" {
-			n.Style = yaml.DoubleQuotedStyle
-		}
-		return n, nil
-	}
-	n := &yaml.Node{Kind: yaml.SequenceNode, Line: p.line}
-	if delimiter == '{' {
-		n.Kind = yaml.MappingNode
-	}
-	for p.More() {
-		child, err := p.node()
-		if err != nil {
-			return nil, err
-		}
+	word := p.take(len(p.rest) - len(strings.TrimLeft(p.rest, "+-.0123456789Eaeflnrstu"))) // a number, true, false or null
+	return &yaml.Node{Kind: yaml.ScalarNode, Line: p.line, Value: word}
+}
+
+func (p *jsonParser) collection(kind yaml.Kind) *yaml.Node {
+	n := &yaml.Node{Kind: kind, Line: p.line}
+	p.take(1)
+	for child := p.node(); child != nil; child = p.node() {
 		n.Content = append(n.Content, child)
 	}
-	_, err = p.Token()
-	return n, err
+	return n
 }
 
-// scalarNode returns the node for a string, a json.Number, a boolean or nil.
-func scalarNode(value any) *yaml.Node {
-	n := &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(value)}
-	switch value.(type) {
-	case nil:
-		n.Tag, n.Value = "!!null", "null"
-	case string:
-		n.Tag = "!!str"
+// text reads a string.
+func (p *jsonParser) text() string {
+	end, hasEscape := 1, false
+	for ; p.rest[end] != '"'; end++ {
+		if p.rest[end] == '\\' {
+			end, hasEscape = end+1, true
+		}
 	}
-	return n
+	quoted := p.take(end + 1)
+	if !hasEscape {
+		return quoted[1:end]
+	}
+	var text string
+	_ = json.Unmarshal([]byte(quoted), &text) // the whole file is valid
+	return text
+}
+
+func (p *jsonParser) take(n int) (taken string) {
+	taken, p.rest = p.rest[:n], p.rest[n:]
+	return taken
 }
 
 func errorAt(n *yaml.Node, format string, args ...any) error {

@@ -3,6 +3,7 @@ package topology
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"regexp"
@@ -32,17 +33,17 @@ func NewExport(objects []Object, defaultType string, isIdle func(Object) bool) *
 	temporary, idle := map[string]bool{}, map[string]bool{}
 	for _, o := range sorted(objects) { // queues and exchanges come before their bindings
 		needsAny := func(ids map[string]bool) bool {
-			return slices.ContainsFunc(o.needs(), func(end Object) bool { return ids[end.id()] })
+			return slices.ContainsFunc(o.needs(), func(end Object) bool { return ids[end.ID()] })
 		}
 		effective, idleSettings := o.withoutIdle(nil)
 		switch {
 		case o.isTemporary() || needsAny(temporary):
-			temporary[o.id()] = true
+			temporary[o.ID()] = true
 			x.Temporary++
 		case o.NeedsAdministrator():
 			x.Administrated++
 		case isIdle(effective) || needsAny(idle):
-			idle[o.id()] = true
+			idle[o.ID()] = true
 			x.Idle++
 		default:
 			x.Objects = append(x.Objects, effective.brief(defaultType))
@@ -89,7 +90,7 @@ func sorted(objects []Object) []Object {
 	}
 	list := make([]keyed, len(objects))
 	for i, o := range objects {
-		list[i] = keyed{o, rankOf(o.Section), o.id()}
+		list[i] = keyed{o, rankOf(o.Section), o.ID()}
 	}
 	slices.SortFunc(list, func(a, b keyed) int { return cmp.Or(a.rank-b.rank, strings.Compare(a.id, b.id)) })
 	result := make([]Object, len(list))
@@ -167,3 +168,15 @@ func nodeOf(value any) *yaml.Node {
 // needsQuotes matches the texts that the YAML library might write in a way that changes them. The library follows YAML 1.2, but
 // PyYAML and others follow 1.1, where no is false, 12:30 is 750 and = is special. A text with a line break would become a block.
 var needsQuotes = regexp.MustCompile(`^(?i:y|n|yes|no|on|off|<<|=)$|^[-+.]?\d|^[-+]?\.[\d._]|[\n\x{85}\x{2028}\x{2029}]`)
+
+// scalarNode returns the node for a string, a json.Number, a boolean or nil.
+func scalarNode(value any) *yaml.Node {
+	n := &yaml.Node{Kind: yaml.ScalarNode, Value: fmt.Sprint(value)}
+	switch value.(type) {
+	case nil:
+		n.Tag, n.Value = "!!null", "null"
+	case string:
+		n.Tag = "!!str"
+	}
+	return n
+}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/mattn/go-isatty"
@@ -34,7 +35,12 @@ func escape(match string) string {
 }
 
 // Printable escapes all control characters of a text.
-func Printable(text string) string { return controls.ReplaceAllStringFunc(text, escape) }
+func Printable(text string) string {
+	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' }) { // much faster than the pattern
+		return text
+	}
+	return controls.ReplaceAllStringFunc(text, escape)
+}
 
 // Writer writes to a terminal, and escapes all control characters but line feeds, tabs and bold type.
 type Writer struct{ Raw io.Writer }

@@ -44,6 +44,14 @@ func NewSteps(to io.Writer, label, noun string) *Progress {
 	return p
 }
 
+// Begin shows the bar at once, for work that is known to be large.
+func (p *Progress) Begin(total int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.total = total
+	p.show()
+}
+
 // Set replaces the counts.
 func (p *Progress) Set(done, total int64) {
 	p.mu.Lock()

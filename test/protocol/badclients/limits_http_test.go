@@ -112,6 +112,7 @@ var requests = map[string]string{
 	"PUT /api/cluster-name":                                       `{"name":"$name"}`,
 	"POST /api/topology/plan":                                     `{"name":"a","objects":[{"section":"queues","fields":{"vhost":"/","name":"7$name","arguments":{"x-a":$deep}}}]}`,
 	"PUT /api/topology/ownership":                                 `{"name":"a","objects":[{"section":"queues","fields":{"vhost":"/","name":"7$name","arguments":{"x-a":$deep}}}]}`,
+	"POST /api/topology/batch":                                    `{"requests":[{"method":"PUT","path":"/api/queues/%2F/7$name","body":{"arguments":{"x-a":$deep}}}]}`,
 	"PUT /api/health/mutes/{id}":                                  `{"seconds":1,"reason":"$name"}`,
 	"PUT /api/settings/{name}":                                    `{"value":"$name"}`,
 	"POST /api/queues/{vhost}/{queue}/actions":                    `{"action":"$name"}`,
