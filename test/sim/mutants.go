@@ -26,6 +26,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-stream", "stream-retention", ""},
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-cut-sequences", "stream", "isolate,abdications"},
+	{"^promise-raft", "imported,tidied,rebound", "power,blackout"}, // changes of definitions fill the Raft log's first file
 	{"^promise-", "", ""},
 	{"^bin-doubt", "undone", "power,kill,power-at-step,isolate"},
 	{"^bin-", "undone,undone-letters", "power,kill"},
