@@ -241,12 +241,12 @@ func TestDocs_EveryPageIsListed(t *testing.T) {
 	})
 }
 
-// The pages that people read from top to bottom stay short, and open with an example or a picture.
+// The pages that people read from top to bottom stay short, and open with an example, a picture or a table.
 // Words are counted as by wc, with the examples.
 func TestDocs_GuidesAreShort(t *testing.T) {
 	const pageWords, wordsBeforeExample = 1200, 120
 	guide := regexp.MustCompile(`^(README|docs/(start|use|run)/.*)\.md$`)
-	example := regexp.MustCompile("(?m)^(```|    |!\\[)")
+	example := regexp.MustCompile("(?m)^(```|    |!\\[|\\| )")
 	guides := 0
 	texts(t, func(path, text string) {
 		if !guide.MatchString(path) {

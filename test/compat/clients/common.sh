@@ -314,8 +314,8 @@ java_scenarios() {
 	fail "$1 ended with exit code $code: $(grep '^not ok ' "$log")"
 }
 
-# example LANGUAGE prints that code block of the manual's page on frameworks.
-example() { awk -v start="\`\`\`$1" '/^```/ { inside = $0 == start; next } inside' "$top/docs/use/frameworks.md"; }
+# example LANGUAGE [PAGE] prints that code block of a page of the manual, by default of the page on frameworks.
+example() { awk -v start="\`\`\`$1" '/^```/ { inside = $0 == start; next } inside' "$top/docs/${2:-use/frameworks.md}"; }
 
 # start_application COMMAND... starts a program that runs until stop_application.
 start_application() {
