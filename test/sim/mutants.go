@@ -28,7 +28,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^promise-cut-sequences", "stream", "isolate,abdications"},
 	{"^promise-raft", "imported,tidied,rebound", "power,blackout"}, // changes of definitions fill the Raft log's first file
 	{"^promise-", "", ""},
-	{"^bin-doubt", "undone", "power,kill,power-at-step,isolate"},
+	{"^bin-doubt", "undone,undone-letters", "slow-disk,blackout,power"}, // a slow disk widens the time in which a step can be cut
 	{"^bin-", "undone,undone-letters", "power,kill"},
 	{"^standby-", "standby,standby-backlog", "power,stutter"}, // a round copies entries that a power cut then takes back
 	{"^import-", "imported", "isolate,kill,freeze"},
