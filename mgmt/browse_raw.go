@@ -13,8 +13,8 @@ import (
 )
 
 // A client that saves a whole queue would spend most of its time on parsing bodies and properties out of JSON. So it can ask for
-// a raw page: one line of JSON with the cursor and the address of each message, and then each message's content header and body
-// as they are on the wire, each behind its length in four bytes.
+// a raw page: one line of JSON with the cursor and the exchange of each message, and then each message's routing key, content header
+// and body as they are on the wire, each behind its length in four bytes. JSON could not carry a routing key that is not UTF-8.
 
 // wantsRawPage reports whether the client names the media type of a raw page. A wildcard stands for JSON.
 func (c *call) wantsRawPage() bool {
@@ -34,7 +34,7 @@ func (c *call) respondRawPage(head object, n int, message func(i int) (msg *brok
 	})
 	encodePage(e, head, n, func(i int) object {
 		msg, unreadable := message(i)
-		return obj(m("exchange", str(msg.Exchange)), m("routing_key", str(msg.RoutingKey)), m("payload_bytes", integer(msg.Size)),
+		return obj(m("exchange", str(msg.Exchange)), m("payload_bytes", integer(msg.Size)),
 			m("redelivered", onlyTrue(msg.Redelivered)), m("unreadable", onlyTrue(unreadable)))
 	})
 	e.Raw([]byte("\n"))
@@ -43,7 +43,7 @@ func (c *call) respondRawPage(head object, n int, message func(i int) (msg *brok
 	for i := range n {
 		msg, _ := message(i)
 		header = amqp.AppendHeaderPayload(header[:0], uint64(msg.Size), &msg.Properties)
-		for _, part := range [][]byte{header, msg.Body} {
+		for _, part := range [][]byte{[]byte(msg.RoutingKey), header, msg.Body} {
 			_, _ = out.Write(binary.BigEndian.AppendUint32(out.AvailableBuffer(), uint32(len(part))))
 			_, _ = out.Write(part)
 		}

@@ -97,3 +97,13 @@ func TestQueuePeek_BeginsAtAnOffset(t *testing.T) {
 	n.fails("--offset must be", "queue", "peek", "s", "--offset", "soon")
 	n.fails("--offset is for streams", "queue", "peek", "q", "--offset", "1")
 }
+
+// A client may publish with a routing key that is not UTF-8, which JSON cannot carry as text.
+func TestPeek_SavesABinaryRoutingKey(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "q")
+	n.api(http.MethodPost, "/api/bindings/%2F/e/amq.fanout/q/q", object{}, nil)
+	const key = `"routing_key":"amqpd-base64:/w=="`
+	n.run(`{`+key+`,"payload":"m"}`, "publish", "--exchange", "amq.fanout", "--json")
+	contains(t, n.ok("queue", "peek", "q", "--all", "--json").out, key)
+}

@@ -59,8 +59,10 @@ func (s *queueSaver) savePage(path string) (n int, cursor any, err error) {
 	}
 	for i := range page.Messages {
 		m := &page.Messages[i]
-		var body []byte
+		var key, body []byte
 		if isRaw {
+			key, parts = cutPart(parts)
+			m.RoutingKey = string(key)
 			m.ContentHeader, parts = cutPart(parts)
 			body, parts = cutPart(parts)
 		} else {
@@ -74,7 +76,7 @@ func (s *queueSaver) savePage(path string) (n int, cursor any, err error) {
 	return len(page.Messages), page.Cursor, err
 }
 
-// cutPart returns the next content header or body of a raw page, or nil if the page ends too early.
+// cutPart returns the next routing key, content header or body of a raw page, or nil if the page ends too early.
 func cutPart(parts []byte) (part, rest []byte) {
 	const lengthBytes = 4
 	if len(parts) < lengthBytes {
