@@ -51,7 +51,7 @@ func TestSelector_Failover(t *testing.T) {
 		handOver(t, nodes[0], nodes[1], "q")
 		k.drain(2).gets("b drained:1")
 		k.settle(1, protocol.Fail).drain(9).gets("c a!+ drained:0")
-		attach(t, nodes[at], false).drain(9).gets("x! drained:0") // skipped, so it is flagged but not counted
+		attach(t, nodes[at], false).drain(9).gets("x drained:0") // only overtaken, so a handover does not flag it
 	}
 }
 
