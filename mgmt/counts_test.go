@@ -78,7 +78,7 @@ func TestCounts_ReportsProgressAndEndsWithItsClient(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/api/queues/%2F/long/counts", nil)
-	r.RemoteAddr = "127.0.0.1:1"
+	r.RemoteAddr, r.Host = "127.0.0.1:1", "localhost"
 	r.SetBasicAuth("guest", "guest")
 	w := leavingClient{httptest.NewRecorder(), leave}
 	n.ServeHTTP(w, r)

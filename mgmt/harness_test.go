@@ -93,7 +93,7 @@ func (n *fixture) ask(method, path, body string, edits ...edit) *httptest.Respon
 		in = strings.NewReader(body)
 	}
 	r := httptest.NewRequest(method, path, in)
-	r.RemoteAddr = "127.0.0.1:50000"
+	r.RemoteAddr, r.Host = "127.0.0.1:50000", "localhost"
 	r.Header.Set("Content-Type", "application/json")
 	r.SetBasicAuth("guest", "guest")
 	for _, e := range edits {

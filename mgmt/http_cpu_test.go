@@ -33,7 +33,7 @@ func (w watchedWriter) Write(text []byte) (int, error) {
 
 func (n *fixture) watch(method, path, body string, onWrite func(size int)) {
 	r := httptest.NewRequest(method, path, strings.NewReader(body))
-	r.RemoteAddr = "127.0.0.1:50000"
+	r.RemoteAddr, r.Host = "127.0.0.1:50000", "localhost"
 	r.SetBasicAuth("guest", "guest")
 	n.ServeHTTP(watchedWriter{httptest.NewRecorder(), onWrite}, r)
 }

@@ -168,7 +168,7 @@ func TestSession(t *testing.T) {
 		{401, "PUT", "/api/vhosts/s", nil},
 		{401, "PUT", "/api/vhosts/s", []edit{script, header("Origin", "null")}},
 		{401, "PUT", "/api/vhosts/s", []edit{script, header("Sec-Fetch-Site", "none")}},
-		{201, "PUT", "/api/vhosts/s", []edit{script, header("Origin", "http://example.com"), header("Sec-Fetch-Site", "same-origin")}},
+		{201, "PUT", "/api/vhosts/s", []edit{script, header("Origin", "http://localhost"), header("Sec-Fetch-Site", "same-origin")}},
 		{204, "DELETE", "/api/vhosts/s", []edit{script}},
 		{204, "DELETE", "/api/login", []edit{script}},
 		{401, "GET", "/api/whoami", nil},

@@ -68,9 +68,9 @@ func TestOrigins(t *testing.T) {
 		edits  []edit
 	}{
 		{204, nil},
-		{204, []edit{site("same-origin"), origin("http://example.com")}},
+		{204, []edit{site("same-origin"), origin("http://localhost")}},
 		{204, []edit{site("none")}},
-		{204, []edit{origin("http://example.com")}},
+		{204, []edit{origin("http://localhost")}},
 		{204, []edit{site("cross-site"), origin("http://evil.example"), script}}, // would need a preflight, which never succeeds
 		{401, []edit{site("cross-site")}},
 		{401, []edit{site("same-site"), origin("http://evil.example")}},

@@ -72,7 +72,7 @@ func (v *valve) taken() (list []string) {
 func (n *fixture) listen(v *valve, query string, edits ...edit) (stop func()) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	r := httptest.NewRequestWithContext(ctx, "GET", "/api/events?"+query, http.NoBody)
-	r.RemoteAddr = "127.0.0.1:50000"
+	r.RemoteAddr, r.Host = "127.0.0.1:50000", "localhost"
 	r.SetBasicAuth("guest", "guest")
 	for _, e := range edits {
 		e(r)

@@ -48,9 +48,9 @@ func ofAddress(address netip.Addr) Distance {
 }
 
 // OfHeaders returns the distance of the web page or the proxy's client for which a request was sent. It is Local if the
-// headers name neither.
+// headers show neither.
 func OfHeaders(r *http.Request) Distance {
-	farthest := Local
+	farthest := ofHost(r.Host)
 	for name, values := range r.Header {
 		for _, value := range values {
 			switch {
@@ -97,7 +97,28 @@ func ofClients(clients []string) Distance {
 }
 
 // privateDomains are the suffixes under which nobody can register a name on the internet.
-var privateDomains = []string{".local", ".internal", ".test", ".home.arpa"}
+var privateDomains = []string{".localhost", ".localdomain", ".local", ".internal", ".test", ".home.arpa"}
+
+// isInternetName reports whether a host, in lower case, is a name that somebody may have registered on the internet.
+func isInternetName(host string) bool {
+	_, err := netip.ParseAddr(host)
+	isAddress := err == nil
+	inPrivateDomain := slices.ContainsFunc(privateDomains, func(suffix string) bool { return strings.HasSuffix(host, suffix) })
+	return !isAddress && !inPrivateDomain && strings.Contains(host, ".")
+}
+
+// ofHost returns the distance that follows from the host which a request is for. Any site can point its own name at 127.0.0.1,
+// and a browser sends no Origin when that site's page then reads from it. So such a name counts as it does in ofOrigin.
+func ofHost(requested string) Distance {
+	if isInternetName(hostname(requested)) {
+		return Private
+	}
+	return Local
+}
+
+func hostname(hostAndPort string) string {
+	return strings.ToLower((&url.URL{Host: hostAndPort}).Hostname())
+}
 
 // ofOrigin returns the distance of the page that has made a browser send a request to the host requested.
 func ofOrigin(origin, requested string) Distance {
@@ -115,9 +136,7 @@ func ofOrigin(origin, requested string) Distance {
 	}
 	// A page on the host that the request is for, such as the console, is not from another site. It is not local either,
 	// because any site can point its own name at 127.0.0.1.
-	isOwnHost := strings.EqualFold(host, (&url.URL{Host: requested}).Hostname())
-	inPrivateDomain := slices.ContainsFunc(privateDomains, func(suffix string) bool { return strings.HasSuffix(host, suffix) })
-	if isOwnHost || inPrivateDomain || !strings.Contains(host, ".") {
+	if host == hostname(requested) || !isInternetName(host) {
 		return Private
 	}
 	return Public

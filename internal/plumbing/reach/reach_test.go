@@ -31,7 +31,7 @@ func TestOfHeaders(t *testing.T) {
 		"Origin: http://192.168.1.5":               Private,
 		"Origin: http://frontend:3000":             Private,
 		"Origin: http://shop.test":                 Private,
-		"Origin: https://mq.example.org":           Private,
+		"Origin: https://mq.example.org":           Public,
 		"Origin: https://other.example":            Public,
 		"Origin: http://localhost.other.example":   Public,
 		"Origin: http://127.0.0.1.other.example":   Public,
@@ -47,11 +47,34 @@ func TestOfHeaders(t *testing.T) {
 		"Forwarded: for=10.0.0.1, For=203.0.113.9": Public,
 		"Forwarded: for=unknown":                   Public,
 	} {
-		r := &http.Request{Host: "mq.example.org:15672", Header: http.Header{}}
+		r := &http.Request{Host: "localhost:15672", Header: http.Header{}}
 		name, value, _ := strings.Cut(line, ": ")
 		r.Header.Set(name, value)
 		if got := OfHeaders(r); got != want {
 			t.Errorf("%s: %d, want %d", line, got, want)
 		}
+	}
+}
+
+func TestOfHeaders_RequestedHost(t *testing.T) {
+	for host, want := range map[string]Distance{
+		"localhost:15672":         Local,
+		"localhost.localdomain":   Local,
+		"mq.localhost":            Local,
+		"127.0.0.1:15672":         Local,
+		"[::1]:15672":             Local,
+		"laptop:15672":            Local,
+		"host.docker.internal":    Local,
+		"MQ.example.org:15672":    Private,
+		"mq.example.org.":         Private,
+		"127.0.0.1.other.example": Private,
+	} {
+		if got := OfHeaders(&http.Request{Host: host}); got != want {
+			t.Errorf("%s: %d, want %d", host, got, want)
+		}
+	}
+	console := &http.Request{Host: "mq.example.org:15672", Header: http.Header{"Origin": {"https://mq.example.org"}}}
+	if got := OfHeaders(console); got != Private {
+		t.Errorf("a page on the requested host: %d", got)
 	}
 }
