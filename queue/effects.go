@@ -101,8 +101,8 @@ type Effects struct {
 	Deliver []Delivery
 	// Release lists store positions. The broker drops one reference for each element.
 	Release []store.Pos
-	// Purged and Trimmed describe those of the released messages that the broker's bin may keep (removed.go).
-	Purged, Trimmed []store.Entry
+	// Purged, Trimmed and GivenUp describe those of the released messages that the broker's bin may keep (removed.go).
+	Purged, Trimmed, GivenUp []store.Entry
 	// Cancelled lists the consumers that Delete or Follow unsubscribed. The broker notifies those that
 	// support cancel notifications.
 	Cancelled []*Consumer
@@ -150,7 +150,7 @@ func (f *Effects) Reset() {
 	f.Settled = emptied(f.Settled)
 	f.Release = emptied(f.Release)
 	f.Ask = emptied(f.Ask)
-	f.Purged, f.Trimmed = emptied(f.Purged), emptied(f.Trimmed)
+	f.Purged, f.Trimmed, f.GivenUp = emptied(f.Purged), emptied(f.Trimmed), emptied(f.GivenUp)
 	clear(f.Deliver) // drop the pointers to consumers
 	f.Deliver = emptied(f.Deliver)
 	clear(f.Cancelled)

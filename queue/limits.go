@@ -186,6 +186,9 @@ func (q *Queue) discard(c *chunk, set uint64, why Reason, fx *Effects) {
 		q.trace(c, set, Step{What: why.String(), Discard: true}, fx)
 	}
 	q.ring.touch(c)
+	if why == DeliveryLimit {
+		q.listGivenUp(c, set, fx)
+	}
 	if why == Expired || why == MaxLen {
 		fx.used.dropped += bits.OnesCount64(set)
 	}

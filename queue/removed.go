@@ -86,6 +86,21 @@ func (q *Queue) ToTrim() (messages, bytes int64) {
 	return messages, messages * average
 }
 
+// listGivenUp lists unacknowledged messages in Effects.GivenUp, unless a dead-letter exchange will get them.
+func (q *Queue) listGivenUp(c *chunk, set uint64, fx *Effects) {
+	if !q.rules.deadLetter {
+		fx.GivenUp = q.ring.appendEntries(fx.GivenUp, c, set, set, q.seen)
+	}
+}
+
+// ListGivenUp is for a caller that is about to settle deliveries with Discard, although no application has judged the messages.
+// It lists those in Effects.GivenUp that the queue will then drop.
+func (q *Queue) ListGivenUp(held []Held, fx *Effects) {
+	for _, h := range held {
+		q.ring.eachUnacked(h.Ranges, func(c *chunk, set uint64) { q.listGivenUp(c, set, fx) })
+	}
+}
+
 // List appends the messages that the next call of Release will release to a list.
 func (m *Remains) List(list []store.Entry) []store.Entry {
 	for i, n := m.ring.first, 0; n < stepEntries && i < len(m.ring.dir); i++ {

@@ -610,6 +610,9 @@ func (t *batch) enact(q *localQueue) {
 	if q.removals != nil || len(fx.Trimmed) > 0 {
 		t.keepRemoved(q)
 	}
+	if len(fx.GivenUp) > 0 {
+		t.keepLetters(q, fx.GivenUp)
+	}
 	t.log.Update(q.core.ID(), fx.Persist, fx.Settled)
 	if fx.Delivered > 0 {
 		t.marks = append(t.marks, deliveredMark{queue: q.core.ID(), upTo: fx.Delivered})

@@ -5,6 +5,7 @@ import (
 
 	"amqpd/internal/api"
 	"amqpd/internal/broker/bin"
+	"amqpd/internal/broker/stats/undelivered"
 	"amqpd/internal/cluster/meta"
 	"amqpd/queue"
 	"amqpd/store"
@@ -75,13 +76,15 @@ func (q *localQueue) beginDeletion(who Actor, before *meta.View, withVhost bool)
 	}
 	b, after := q.b, q.b.state.View()
 	reason, isKept := bin.ReasonFor(q.endReason)
-	if !isKept || !q.usesBin() || q.led != nil {
+	endsByItself := q.endReason != 0 && q.endReason != undelivered.Retired
+	if !isKept || !q.usesBin() || q.led != nil || (endsByItself && (!q.durable || q.isPrivate())) {
 		return nil
 	}
 	r := q.binRecord(b.deletionID(q.vhost.name, q.name, q.id), reason, who)
 	r.Durable, r.Stale = q.durable, q.bySnapshot
 	if d, existed := before.QueueByID(q.id); existed && q.delays == nil {
-		r.Durable = q.durable && !d.Retired() // the first deletion has kept the definitions
+		// Nobody misses an empty queue that has ended by itself, and the first deletion of a retired queue has kept its definitions.
+		r.Durable = q.durable && !endsByItself && !d.Retired()
 		r.Definitions = bin.DeletedQueue(d, before, after)
 	}
 	if q.delays != nil {

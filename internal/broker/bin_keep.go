@@ -152,6 +152,12 @@ func (q *localQueue) keepUntaken(t *batch, letters []deadLetter) {
 		}
 		entries = append(entries, e)
 	}
+	t.keepLetters(q, entries)
+}
+
+// keepLetters adds messages that the queue has given up on to its dead letters in the bin. The caller still has references
+// to the messages. REQUIRES q.mu.
+func (t *batch) keepLetters(q *localQueue, entries []store.Entry) {
 	if len(entries) == 0 || !q.usesBin() {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/api"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/policy"
 )
 
 const day = 24 * time.Hour
@@ -167,7 +168,7 @@ func TestBin_LeavesOutWhatBelongsToOneClient(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{BinTime: day})
 	k := dial(t, b).guest()
-	for _, declare := range []*amqp.QueueDeclare{{Queue: "exclusive", Exclusive: true}, {Queue: "auto", Durable: true, AutoDelete: true}, {Queue: "empty"}} {
+	for _, declare := range []*amqp.QueueDeclare{{Queue: "exclusive", Exclusive: true}, {Queue: "auto", AutoDelete: true}, {Queue: "empty"}} {
 		call[amqp.QueueDeclareOk](k, 1, declare)
 	}
 	fillQueue(k, "exclusive", 1, persistent)
@@ -180,6 +181,63 @@ func TestBin_LeavesOutWhatBelongsToOneClient(t *testing.T) {
 	k.deliver(1)
 	k.bye()
 	eventually(t, "the auto-delete queue ends", func() bool { return b.vhost("/").queue("auto") == nil })
+	wantEmptyBin(t, b)
+}
+
+func TestBin_DurableQueueThatEndsByItself(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	for _, name := range []string{"empty", "q"} {
+		call[amqp.QueueDeclareOk](k, 1, &amqp.QueueDeclare{Queue: name, Durable: true, AutoDelete: true})
+	}
+	bodies := fillQueue(k, "q", 1, persistent)
+	k.consume(1, "empty", false)
+	k.consume(1, "q", false)
+	k.deliver(1)
+	k.bye()
+	eventually(t, "both queues end", func() bool { return b.vhost("/").queue("empty") == nil && b.vhost("/").queue("q") == nil })
+	undoAll(t, b, onlyRemoval(t, b, api.Deleted, 1), "")
+
+	putPolicy(t, b, "^q$", policy.Definition{"expires": int64(1)})
+	onlyRemoval(t, b, api.Deleted, 1)
+	b = restarted(t, b)
+	put(t, b, meta.DeletePolicy{Vhost: "/", Name: "^q$"})
+	undoAll(t, b, onlyRemoval(t, b, api.Deleted, 1), "")
+	wantBodies(t, b, "q", bodies, 1)
+	wantEmptyBin(t, b)
+}
+
+func TestBin_MessagesBeyondTheDeliveryLimit(t *testing.T) {
+	t.Parallel()
+	quorum := amqp.Table{{Key: "x-queue-type", Value: amqp.LongStr("quorum")}}
+	retrying := amqp.Table{{Key: "x-delayed-retry-min", Value: amqp.Long(1)}}
+	for _, arguments := range []amqp.Table{quorum, retrying} {
+		b := open(t, Options{BinTime: day})
+		k := dial(t, b).guest()
+		k.durable(1, "q", arguments.With("x-delivery-limit", amqp.Long(0)))
+		bodies := fillQueue(k, "q", 3, persistent)
+		k.consume(1, "q", false)
+		for range bodies {
+			k.deliver(1)
+		}
+		k.bye()
+		onlyRemoval(t, b, api.DeadLetters, 3)
+		b = restarted(t, b)
+		undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 3), "")
+		wantBodies(t, b, "q", bodies, 3)
+		wantEmptyBin(t, b)
+	}
+}
+
+func TestBin_DeadLettersInACycle(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-message-ttl", Value: amqp.Long(0)}})
+	bodies := fillQueue(k, "q", 3, persistent)
+	undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 3), "rescued")
+	wantBodies(t, b, "rescued", bodies, 0)
 	wantEmptyBin(t, b)
 }
 

@@ -418,6 +418,9 @@ func (q *localQueue) settleLocked(t *batch, held []queue.Held, how queue.Settlem
 	if how.Requeues() && len(held) > 0 {
 		q.noteReturn(t, held[0].Ranges, false)
 	}
+	if how == queue.Discard && t.owner != nil && t.owner.caps.link { // a shovel rejects what its destination cannot route
+		q.core.ListGivenUp(held, &t.fx)
+	}
 	q.core.SettleAll(t.now, held, how, &t.fx)
 	t.perform(q)
 }

@@ -56,14 +56,18 @@ func (b *Broker) Dropped(yield func(reason string, messages uint64) bool) {
 	}
 }
 
+// isPrivate reports whether the queue is meant to end with one client or its session.
+func (q *localQueue) isPrivate() bool {
+	return q.exclusive != nil || strings.HasPrefix(q.name, "amq.") || strings.HasPrefix(q.name, protocol.SessionQueuePrefix)
+}
+
 // noteDeleted records that n messages end with the queue, unless a client has asked for that. REQUIRES mu.
 func (q *localQueue) noteDeleted(n int) {
 	if n == 0 || q.endReason == 0 {
 		return
 	}
 	q.b.stats.drops.Add(q.endReason, n)
-	isPrivate := q.exclusive != nil || strings.HasPrefix(q.name, "amq.") || strings.HasPrefix(q.name, protocol.SessionQueuePrefix)
-	if !isPrivate && q.delays == nil && (q.endReason == undelivered.AutoDeleted || q.endReason == undelivered.QueueExpired) {
+	if !q.isPrivate() && q.delays == nil && (q.endReason == undelivered.AutoDeleted || q.endReason == undelivered.QueueExpired) {
 		q.b.stats.deletions.Add(DeletedQueue{Vhost: q.vhost.name, Name: q.name, Cause: q.endReason.String(), Durable: q.durable, Messages: n, At: q.b.clock()})
 	}
 	if q.durable {

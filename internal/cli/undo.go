@@ -286,7 +286,7 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	case r.Reason == api.DeadLetters && r.Kind == api.RemovedExchange:
 		p.losses = append(p.losses, "Bind a queue to the exchange first. Otherwise these messages end in the bin again.")
 	case r.Reason == api.DeadLetters:
-		p.losses = append(p.losses, "Fix the queue's dead-letter exchange or its binding first. Otherwise these messages end in the bin again.")
+		p.losses = append(p.losses, "Fix the cause first, such as a missing binding or a failing consumer. Otherwise these messages end in the bin again.")
 	case r.NeedsTarget():
 		p.losses = append(p.losses, "These messages keep their offsets, so they cannot return while the stream exists. Name another stream with --to.")
 	case r.Reason == api.LimitLowered:

@@ -21,12 +21,18 @@ var keptAs = map[undelivered.Cause]api.RemovalReason{
 	// Only for dead letters and due messages. A publish without a route has never entered a queue, and its publisher can ask to get it back.
 	undelivered.NoRoute:    api.DeadLetters,
 	undelivered.NoExchange: api.DeadLetters,
+	undelivered.Cycle:      api.DeadLetters,
+
+	// A wrong policy, a consumer's outage or the deletion of a shovel ends a queue in these ways. So does ordinary use, and
+	// therefore the broker offers the bin only the durable queues that still have messages.
+	undelivered.QueueExpired: api.Deleted,
+	undelivered.AutoDeleted:  api.Deleted,
+	undelivered.LinkRemoved:  api.Deleted,
 
 	// A later leader no longer knows who ended the queue, so it assumes that a person did.
 	undelivered.Retired: api.Deleted,
 
 	// These messages would meet the same fate again, are duplicates, or cannot be read.
-	undelivered.Cycle:      notKept,
 	undelivered.RolledBack: notKept,
 	undelivered.Resent:     notKept,
 	undelivered.Damaged:    notKept,
@@ -41,13 +47,10 @@ var keptAs = map[undelivered.Cause]api.RemovalReason{
 	// The application has declared that these messages end in this way, and they do so all day.
 	undelivered.Retention:           notKept,
 	undelivered.RetainedExpired:     notKept,
-	undelivered.QueueExpired:        notKept,
-	undelivered.AutoDeleted:         notKept,
 	undelivered.OwnerClosed:         notKept,
 	undelivered.NoMembers:           notKept,
 	undelivered.SessionEnded:        notKept,
 	undelivered.SubscriptionChanged: notKept,
-	undelivered.LinkRemoved:         notKept,
 	undelivered.NodeExpired:         notKept,
 }
 

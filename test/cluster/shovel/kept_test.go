@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"encoding/json"
 	"strconv"
 	"testing"
 
@@ -33,6 +34,38 @@ func TestShovel_UnroutableMessagesAreDeadLetteredAtTheSource(t *testing.T) {
 		s.Shows("/api/queues/%2F/s.in", `"messages":0\b`)
 		must.Equal(t, s.ready("dead")+s.ready("s.out"), 0)
 	}
+}
+
+// undoInto waits until the bin has a removal with n messages, and brings those into a queue.
+func (s site) undoInto(queue string, n int) {
+	s.t.Helper()
+	s.Shows("/api/bin", `"messages":`+strconv.Itoa(n)+`\b`)
+	var removals []struct{ ID string }
+	must.OK(s.t, json.Unmarshal(s.Ask("GET", "/api/bin", ""), &removals))
+	s.Ask("POST", "/api/bin/"+removals[0].ID+"/undo", `{"to":"`+queue+`"}`)
+}
+
+func TestShovel_UnroutableMessagesWithoutADeadLetterExchangeGoToTheBin(t *testing.T) {
+	t.Parallel()
+	for _, sides := range []string{"", "src"} {
+		s := startSite(t)
+		s.queue("s.in", nil)
+		s.send("", "s.in", 0, 50)
+		s.shovel("s", over10("s", sides, object{"dest-queue": nil, "dest-exchange": "amq.direct"}))
+		s.undoInto("rescued", 50)
+		s.expect("rescued", 0, 50)
+	}
+}
+
+func TestShovel_DeletionLeavesItsBacklogInTheBin(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.shovel("s", object{"src-queue": nil, "src-exchange": "amq.direct", "src-exchange-key": "k", "dest-uri": "amqp://127.0.0.1:1"})
+	s.Shows("/api/exchanges/%2F/amq.direct/bindings/source", `"routing_key":"k"`)
+	s.send("amq.direct", "k", 0, 50)
+	s.Ask("DELETE", "/api/parameters/shovel/%2F/s", "")
+	s.undoInto("rescued", 50)
+	s.expect("rescued", 0, 50)
 }
 
 func TestShovel_ChangeKeepsTheMessagesThatWait(t *testing.T) {

@@ -55,7 +55,7 @@ export function warningsOf(r, elsewhere) {
     !elsewhere && r.reason === 'dead-letters' && r.kind === 'exchange'
       && 'Bind a queue to the exchange first. Otherwise these messages end in the bin again.',
     !elsewhere && r.reason === 'dead-letters' && r.kind !== 'exchange'
-      && 'Fix the queue’s dead-letter exchange or its binding first. Otherwise these messages end in the bin again.',
+      && 'Fix the cause first, such as a missing binding or a failing consumer. Otherwise these messages end in the bin again.',
     !elsewhere && r.reason === 'limit-lowered'
       && 'Raise the queue’s limit first, if it is still too low. Only the messages that fit return, and the others stay in the bin.',
     r.kind === 'stream' && r.messages > 0 && 'The messages keep their offsets, so the stream refuses publishes until all are back.',
