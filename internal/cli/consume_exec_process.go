@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 const (
@@ -21,8 +24,9 @@ const (
 )
 
 var (
-	errKilled  = errors.New("the running commands were killed, and their messages stay in the queue")
-	errNoShell = errors.New("cannot start " + shell)
+	errKilled   = errors.New("the running commands were killed, and their messages stay in the queue")
+	errNoShell  = errors.New("cannot start " + shell)
+	errNoReader = errors.New("nothing reads the output of the commands any more, so the messages stay in the queue")
 )
 
 // runProcess runs the command once, and returns nil if it has exited with 0 in time. It runs beside the worker's goroutine, so
@@ -78,6 +82,17 @@ func endGroup(ctx context.Context, group int) {
 func isUnrunnable(failure error) bool {
 	exit := (*exec.ExitError)(nil)
 	return errors.As(failure, &exit) && (exit.ExitCode() == 126 || exit.ExitCode() == 127)
+}
+
+// hasLostReader reports whether an output is a pipe, a socket or a terminal whose other end is closed.
+func hasLostReader(output io.Writer) bool {
+	file, isFile := output.(*os.File)
+	if !isFile {
+		return false
+	}
+	events := []unix.PollFd{{Fd: int32(file.Fd()), Events: unix.POLLOUT}}
+	_, _ = unix.Poll(events, 0) // a failure leaves the events empty
+	return events[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
 }
 
 // watchTwoSignals returns a context that ends with the first SIGINT or SIGTERM, or with the command's context, and another that

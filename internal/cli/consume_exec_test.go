@@ -139,6 +139,20 @@ func TestExec_AMissingProgramCostsNoMessage(t *testing.T) {
 	n.expectBodies("later", "1", "2", "3", "4", "5")
 }
 
+func TestExec_AClosedOutputCostsNoMessage(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", object{"x-queue-type": "quorum", "x-delivery-limit": 1}, "1\n2\n")
+	reader, pipe, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	reader.Close()
+	b := n.inBackground(nil, pipe, "consume", "q", "--exec", "cat", "--retry-pause", "0", "--idle", "1s")
+	b.expectFailure(t, "nothing reads the output", "0 failed attempts")
+	n.expectBodies("q", "1", "2")
+}
+
 func TestExec_TheTimeoutEndsTheCommandsChildren(t *testing.T) {
 	n := startNode(t)
 	n.queueWith("q", object{}, "1\n")

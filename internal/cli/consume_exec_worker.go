@@ -228,6 +228,8 @@ func (w *worker) reasonToStop(j *job) error {
 	switch {
 	case errors.Is(j.failure, errKilled), errors.Is(j.failure, errNoShell):
 		return j.failure
+	case j.failure != nil && (hasLostReader(w.cmd.OutOrStdout()) || hasLostReader(w.cmd.ErrOrStderr())):
+		return errNoReader // as in "| head", after which every command that prints something fails
 	case !isUnrunnable(j.failure):
 		w.hasRun = true
 		clear(w.unrunnable)
