@@ -13,12 +13,17 @@ import (
 
 // behindProxy returns the node as an administrator reaches it through a proxy, which calls before with each request.
 func (n *testNode) behindProxy(before func(*http.Request)) *testNode {
-	n.as("administrator")
 	node := silentProxy(n.Addr("http"))
-	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return n.through(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		before(r)
 		node.ServeHTTP(w, r)
 	}))
+}
+
+// through returns the node as an administrator reaches it through a proxy with a handler.
+func (n *testNode) through(handler http.Handler) *testNode {
+	n.as("administrator")
+	proxy := httptest.NewServer(handler)
 	n.t.Cleanup(proxy.Close)
 	remote := *n
 	remote.flags = []string{"--url", "http://administrator:secret@" + proxy.Listener.Addr().String()}

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"amqpd/internal/api/nodeclient"
+	"amqpd/internal/cli/importer"
 	"amqpd/internal/plumbing/terminal"
 )
 
@@ -204,7 +205,11 @@ func (m *queueMove) carryOut(c *call, source string, request transferRequest) (*
 		transferRequest
 		Rate int64 `json:"rate,omitempty"`
 	}{request, m.rate}
-	if err := c.do(http.MethodPost, path("queues", c.vhost, source, "transfers"), body, t); err != nil {
+	err = c.do(http.MethodPost, path("queues", c.vhost, source, "transfers"), body, t)
+	if isUnanswered(err) {
+		return nil, fmt.Errorf("%w. The transfer may have started; see amqpd queue show before you repeat the command", err)
+	}
+	if err != nil {
 		return nil, err
 	}
 	err = c.follow(interrupted, t)
@@ -240,13 +245,24 @@ func (c *call) findTransfer(source string, request transferRequest) (*transfer, 
 	return nil, nil
 }
 
-// follow shows the progress of a transfer until it has ended, and fails unless it is done.
+// isUnanswered reports whether a request has failed without a refusal by the node, which may therefore have carried it out.
+func isUnanswered(err error) bool {
+	_, isRefusal := errors.AsType[*nodeclient.Error](err)
+	return err != nil && !isRefusal
+}
+
+// follow shows the progress of a transfer until it has ended, and fails unless it is done. The transfer goes on without the
+// command, so the command does not give up at a proxy's error, least of all when it is to stop the transfer.
 func (c *call) follow(interrupted context.Context, t *transfer) error {
 	verb, doing, participle := t.verbs()
 	bar := terminal.NewSteps(c.errOut, doing, "message")
 	stopped := ""
 	err := c.poll(func() (done bool, err error) {
-		if t.response, err = c.fetch(path("transfers", t.ID), t); err != nil {
+		err = importer.Persist(c.ctx, func() (err error) {
+			t.response, err = c.fetch(path("transfers", t.ID), t)
+			return err
+		})
+		if err != nil {
 			return false, err
 		}
 		switch {
@@ -267,14 +283,18 @@ func (c *call) follow(interrupted context.Context, t *transfer) error {
 		default:
 			return false, nil
 		}
-		if err := c.do(http.MethodPost, path("transfers", t.ID, "stop"), nil, nil); !nodeclient.HasStatus(err, http.StatusBadRequest) {
+		err = importer.Persist(c.ctx, func() error { return c.do(http.MethodPost, path("transfers", t.ID, "stop"), nil, nil) })
+		if !nodeclient.HasStatus(err, http.StatusBadRequest) {
 			return false, err
 		}
 		return false, nil // the transfer has just ended by itself
 	})
 	bar.End()
-	if nodeclient.HasStatus(err, http.StatusNotFound) {
+	switch {
+	case nodeclient.HasStatus(err, http.StatusNotFound):
 		err = errors.New("the transfer is gone, probably because its node has stopped")
+	case isUnanswered(err):
+		err = fmt.Errorf("%w. The transfer goes on if its node still runs", err)
 	}
 	moved := terminal.Counted(t.Moved, "message")
 	switch {
