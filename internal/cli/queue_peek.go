@@ -84,11 +84,11 @@ func (p *queuePeek) run(c *call, args []string) error {
 		return p.saveAll(c, q)
 	}
 	responses := []json.RawMessage{}
-	more, err := p.fetch(c, q, func(path string) (int, any, error) {
+	more, err := p.fetch(c, q, func(path string) (int, pageHead, error) {
 		var page peekedPage[json.RawMessage]
 		err := c.get(path, &page)
 		responses = append(responses, page.Messages...)
-		return len(page.Messages), page.Cursor, err
+		return len(page.Messages), page.pageHead, err
 	})
 	if err != nil {
 		return err
@@ -149,12 +149,47 @@ func (p *queuePeek) startQuery(query url.Values) error {
 
 // peekedPage is a page of messages as the API shows it.
 type peekedPage[M any] struct {
+	pageHead
 	Messages []M
-	Cursor   any // nil on the last page
 }
 
-// pageReader gets the page with a path, and returns its number of messages and its cursor.
-type pageReader func(path string) (n int, cursor any, err error)
+// pageHead says where a page is in its queue or stream.
+type pageHead struct {
+	Cursor     json.Number // "" on the last page
+	Total      int64       // the messages in a queue
+	Examined   int64       // those that the page has looked at, whether or not they match
+	NextOffset int64       `json:"next_offset"` // of a stream
+}
+
+// pageReader gets the page with a path, and returns its number of messages and its head.
+type pageReader func(path string) (n int, head pageHead, err error)
+
+// backlog follows a reader through the messages that a queue or stream had at the first page. The reader stops behind those,
+// because it might never catch up with the publishers.
+type backlog struct {
+	first *pageHead
+	later int64 // the messages that the pages after the first have examined
+}
+
+// add takes note of a page, and reports whether the reader is through.
+func (b *backlog) add(page pageHead, isStream bool) (isThrough bool) {
+	if b.first == nil {
+		b.first = &page
+	} else {
+		b.later += page.Examined
+	}
+	if page.Cursor == "" {
+		return true
+	}
+	if isStream {
+		next, err := page.Cursor.Int64()
+		return err == nil && next >= b.first.NextOffset
+	}
+	return b.later >= b.first.Total // the first page does not count, because its messages may have left before it took the total
+}
+
+// missed returns how many messages, at least, have left a queue before the reader reached them.
+func (b *backlog) missed() int64 { return b.first.Total - b.first.Examined - b.later }
 
 // fetch has up to p.count messages read, a page at a time. It reports whether the queue has further ones.
 func (p *queuePeek) fetch(c *call, q *queue, read pageReader) (more bool, err error) {
@@ -181,17 +216,21 @@ func (p *queuePeek) fetch(c *call, q *queue, read pageReader) (more bool, err er
 	if p.all && c.json {
 		query.Set("content_header", "true")
 	}
+	var b backlog
 	more = true
 	for left := p.count; more && left > 0; {
 		query.Set("limit", strconv.Itoa(min(peekPage, left)))
-		n, cursor, err := read(route + "?" + query.Encode())
+		n, head, err := read(route + "?" + query.Encode())
 		if err != nil {
 			return false, c.orMissing(err, queues, q.Name)
 		}
 		left -= n
-		more = cursor != nil
+		more = !b.add(head, q.Type == "stream")
 		query.Del("timestamp")
-		query.Set(next, fmt.Sprint(cursor))
+		query.Set(next, head.Cursor.String())
+	}
+	if !more && b.missed() > 0 {
+		c.say("Warning: at least %s left the queue before the command reached them.", terminal.Counted(b.missed(), "message"))
 	}
 	return more, nil
 }

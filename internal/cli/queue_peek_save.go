@@ -36,17 +36,17 @@ func (p *queuePeek) saveAll(c *call, q *queue) error {
 		return fmt.Errorf("the output has %s, but lacks %s that the node cannot read from its disk",
 			terminal.Counted(s.saved, "message"), terminal.Number(s.damaged))
 	}
-	c.say("Saved %s. The queue still has them.", terminal.Counted(s.saved, "message"))
+	c.say("Saved %s, and took none from the queue.", terminal.Counted(s.saved, "message"))
 	return nil
 }
 
 // savePage is a pageReader. During a rolling upgrade, the queue's node may not know raw pages yet, and answers with JSON.
-func (s *queueSaver) savePage(path string) (n int, cursor any, err error) {
+func (s *queueSaver) savePage(path string) (n int, head pageHead, err error) {
 	s.response.Reset()
 	s.lines.Reset()
 	answer := &nodeclient.WithHeader{Body: &s.response}
 	if err := s.c.send(http.MethodGet, path, http.Header{"Accept": {nodeclient.RawPage + ", application/json"}}, nil, answer); err != nil {
-		return 0, nil, err
+		return 0, head, err
 	}
 	text, parts := s.response.Bytes(), []byte(nil)
 	isRaw := answer.Header.Get("Content-Type") == nodeclient.RawPage
@@ -55,7 +55,7 @@ func (s *queueSaver) savePage(path string) (n int, cursor any, err error) {
 	}
 	var page peekedPage[peeked]
 	if err := decodeNumbers(text, &page); err != nil {
-		return 0, nil, err
+		return 0, head, err
 	}
 	for i := range page.Messages {
 		m := &page.Messages[i]
@@ -69,11 +69,11 @@ func (s *queueSaver) savePage(path string) (n int, cursor any, err error) {
 			body = m.decodedPayload()
 		}
 		if err := s.save(m, body); err != nil {
-			return 0, nil, err
+			return 0, head, err
 		}
 	}
 	_, err = s.c.out.Write(s.lines.Bytes())
-	return len(page.Messages), page.Cursor, err
+	return len(page.Messages), page.pageHead, err
 }
 
 // cutPart returns the next routing key, content header or body of a raw page, or nil if the page ends too early.
