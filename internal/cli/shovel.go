@@ -43,12 +43,18 @@ func (c *call) awaitShovel(name string, isAwaited func(state string) bool) shove
 	_ = c.poll(func() (bool, error) {
 		var list []shovelResult
 		err := c.get(path("shovels", c.vhost), &list)
+		if err != nil {
+			return false, err
+		}
+		wasListed := result.State != ""
+		result = shovelResult{Vhost: c.vhost, Name: name}
 		for _, s := range list {
 			if s.Name == name {
 				result = s
 			}
 		}
-		return isAwaited(result.State) || time.Now().After(deadline), err
+		isGone := wasListed && result.State == "" // a shovel with src-delete-after deletes itself
+		return isGone || isAwaited(result.State) || time.Now().After(deadline), nil
 	})
 	return result
 }

@@ -1,6 +1,8 @@
 package cli_test
 
 import (
+	"cmp"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -142,5 +144,23 @@ parameters:
 	hasNoSecret(t, n.ok("apply", file, "--name=hooks", "--dry-run"), n.ok("apply", file, "--name=hooks", "--dry-run", "--json"))
 	if n.run("", "apply", file, "--name=hooks", "--check").code != 1 {
 		t.Error("another token is no drift")
+	}
+}
+
+func TestShovel_OneThatHasDeletedItselfIsNotCalledStarting(t *testing.T) {
+	n := startNode(t)
+	node, answers := silentProxy(n.Addr("http")), make(chan string, 1)
+	answers <- `[{"name": "once", "state": "starting"}]`
+	close(answers)
+	remote := n.through(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.Path, "/api/shovels/") {
+			node.ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprint(w, cmp.Or(<-answers, "[]"))
+	}))
+	if out := remote.ok("shovel", "add", "once", "from", "to", "src-delete-after=queue-length").out; strings.Contains(out, "It is") {
+		t.Errorf("the command has printed %q", out)
 	}
 }
