@@ -68,7 +68,7 @@ type Undone struct {
 	// Left counts the messages that are still in the bin, and Problems says why the undo is not complete. It can be repeated.
 	Left     int64    `json:"left"`
 	Problems []string `json:"problems"`
-	// Skipped describes the bindings and policies that could not be brought back.
+	// Skipped describes the definitions, such as bindings, that could not be brought back.
 	Skipped []string `json:"skipped"`
 	// Permissions are those that a virtual host had. The undo has not granted them.
 	Permissions []FormerPermission `json:"permissions"`

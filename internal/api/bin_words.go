@@ -24,7 +24,7 @@ func (u *Undone) Shortfall() string {
 		parts = append(parts, fmt.Sprintf("%d of the messages could not be read from the disk", u.Damaged))
 	}
 	if len(u.Skipped) > 0 {
-		parts = append(parts, fmt.Sprintf("%d of the bindings could not be brought back", len(u.Skipped)))
+		parts = append(parts, fmt.Sprintf("%d of the definitions could not be brought back", len(u.Skipped)))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -265,7 +265,7 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	default:
 		p.effects = append(p.effects, fmt.Sprintf("The bin has %s. The messages go to the queue %q, which is declared if it is missing.", binnotes.Contents(r), u.to))
 	}
-	if r.Kind == api.RemovedStream && r.Messages > 0 {
+	if r.Kind == api.RemovedStream && r.Messages > 0 && (u.to != "" || !r.NeedsTarget()) {
 		p.effects = append(p.effects, "The messages keep their offsets, so the stream refuses publishes until all are back.")
 	}
 	if r.Incomplete {

@@ -72,6 +72,23 @@ func TestUndo_ToAnotherQueueOrNever(t *testing.T) {
 	n.fails("only filters the list", "undo", "1", "--queue", "q")
 }
 
+func TestUndo_SaysThatAQueueWasDeclaredAgainInAnotherWay(t *testing.T) {
+	n := startNode(t)
+	deleted := func(name string) (id string) {
+		n.queueWith(name, object{"x-queue-type": "quorum", "x-max-length": 9}, "one\n")
+		return n.removes(`the deleted queue "`+name+`" with 1 message`, "queue", "delete", name, "--yes")
+	}
+	id := deleted("alike")
+	n.queueWith("alike", object{"x-max-length": 9, "x-queue-type": "quorum"}, "")
+	n.ok("undo", id, "--yes")
+
+	id = deleted("plain")
+	n.ok("queue", "declare", "plain")
+	r := n.fails("1 of the definitions could not be brought back", "undo", id, "--yes")
+	contains(t, r.errOut, "It is now a classic queue", "was a quorum queue", `"x-max-length":9`)
+	n.holds("plain", "one")
+}
+
 func TestUndo_OfALoweredLimitFailsUntilItIsRaised(t *testing.T) {
 	n := startNode(t)
 	n.ok("queue", "declare", "orders")

@@ -133,7 +133,7 @@ func (d Definitions) Strays() map[string]string {
 }
 
 // Missing returns the commands that declare those objects in a virtual host which do not exist there now, so an undo never changes
-// a newer definition. skipped describes the bindings and policies that cannot come back.
+// a newer definition. skipped describes the definitions that cannot come back.
 func (d Definitions) Missing(vhost string, view *meta.View) (commands []meta.Command, skipped []string) {
 	m := missing{view: view, declared: map[[2]string]bool{}}
 	for _, c := range d {
@@ -204,12 +204,31 @@ func (m *missing) isNeeded(c meta.Command) bool {
 		_, exists := m.view.Vhost(c.Vhost)
 		return !exists && m.isFirst("limit", c.Limit.Name)
 	case meta.PutQueue:
-		return !m.exists(c.Queue.Vhost, "queue", c.Queue.Name) && m.isFirst("queue", c.Queue.Name)
+		return m.isFirst("queue", c.Queue.Name) && m.needsQueue(&c.Queue)
 	case meta.PutExchange:
 		return !m.exists(c.Exchange.Vhost, "exchange", c.Exchange.Name) && m.isFirst("exchange", c.Exchange.Name)
 	}
 	b, isBinding := BindingOf(c)
 	return isBinding && m.needsBinding(&b)
+}
+
+// needsQueue reports whether a deleted queue is still missing. A client or a shovel may have declared it again, but without its
+// replicas or its dead-letter exchange. The record then leaves the bin with the undo, so the operator must learn what the queue had.
+func (m *missing) needsQueue(deleted *meta.Queue) bool {
+	present, exists := m.view.Queue(deleted.Vhost, deleted.Name)
+	if exists && declaration(present) != declaration(deleted) {
+		m.skipped = append(m.skipped, fmt.Sprintf("the queue '%s' was declared again in another way, and stays so. It is now %s, and was %s",
+			deleted.Name, declaration(present), declaration(deleted)))
+	}
+	return !exists
+}
+
+// declaration describes how a queue is declared. The text leaves out what differs between clients that mean the same queue: the
+// order of the arguments, the width of their numbers, and whether they name the type.
+func declaration(q *meta.Queue) string {
+	arguments := slices.Clone(q.Arguments.Without("x-queue-type"))
+	arguments.Sort()
+	return fmt.Sprintf("a %s queue (durable %t, auto-delete %t, arguments %s)", q.Kind, q.Durable, q.AutoDelete, arguments.AppendJSON(nil))
 }
 
 // sparesPresentQueues reports whether an old policy leaves alone the queues that its virtual host has now. Those may be another
