@@ -4,6 +4,7 @@ import (
 	"amqpd/internal/api"
 	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/stats/undelivered"
+	"amqpd/queue"
 	"amqpd/store"
 )
 
@@ -147,7 +148,7 @@ func (q *localQueue) keepUntaken(t *batch, letters []deadLetter) {
 			continue
 		}
 		e := store.Entry{Pos: d.Pos, Expiry: d.Expiry, Size: d.Size, Deliveries: d.Count}
-		if d.Seen || d.redelivered {
+		if d.Seen || d.redelivered || d.Reason == queue.Rejected { // Seen does not count the delivery that was rejected
 			e.Flags = store.FlagRedelivered
 		}
 		entries = append(entries, e)

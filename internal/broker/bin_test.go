@@ -342,6 +342,19 @@ func TestBin_DeadLettersThatNoQueueTook(t *testing.T) {
 	wantEmptyBin(t, b)
 }
 
+// A consumer has had a rejected message, even if that was its first delivery.
+func TestBin_RejectedMessageReturnsAsRedelivered(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("misspelt")}})
+	bodies := fillQueue(k, "q", 1, persistent)
+	k.get(1, "q", false)
+	k.send(1, &amqp.BasicReject{DeliveryTag: 1})
+	undoAll(t, b, onlyRemoval(t, b, api.DeadLetters, 1), "")
+	wantBodies(t, b, "q", bodies, 1)
+}
+
 func TestBin_DeadLettersKeepNoDeadlineInAnotherQueue(t *testing.T) {
 	t.Parallel()
 	b := open(t, Options{BinTime: day})
