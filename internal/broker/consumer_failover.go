@@ -61,6 +61,18 @@ type failover struct {
 	byTag   map[string]*stranded // those that have a consumer
 	retry   *timer.Timer[*batch]
 	recent  recentSettlements // guarded by out.Mu
+
+	// restsUntil says, by node ID, when a node that has hung up on a claim may be tried again. A node that is stopping does that
+	// for as long as it waits for its own clients, and each lost relay would otherwise start the next attempt at once.
+	restsUntil map[string]int64
+}
+
+// rest puts off the next attempt to reattach at a node.
+func (f *failover) rest(node string, now int64) {
+	if f.restsUntil == nil {
+		f.restsUntil = map[string]int64{}
+	}
+	f.restsUntil[node] = now + rejoinPause
 }
 
 // rejoinPause is the time between two checks for a new leader, in milliseconds.
@@ -274,7 +286,7 @@ func (ch *channel) reattach() {
 	byNode, reached := map[string][]*stranded{}, map[string]bool{}
 	reaches := func(q *queueRef, at place) bool {
 		if _, tried := reached[at.node]; !tried && at.led && !cutOff {
-			reached[at.node] = ch.reaches(q)
+			reached[at.node] = b.clock() >= f.restsUntil[at.node] && ch.reaches(q)
 		}
 		return at.led && reached[at.node]
 	}
@@ -295,7 +307,9 @@ func (ch *channel) reattach() {
 		}
 	}
 	for node, some := range byNode {
-		ch.reattachRemote(node, some, claims)
+		if lost := ch.reattachRemote(node, some, claims); lost {
+			f.rest(node, b.clock())
+		}
 	}
 	ch.release()
 	if len(f.waiting) > 0 {
@@ -361,15 +375,15 @@ func (ch *channel) claims() map[*stranded]*relaywire.Claim {
 	return claims
 }
 
-// reattachRemote sends the claims for queues that one other node leads.
-func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*stranded]*relaywire.Claim) {
+// reattachRemote sends the claims for queues that one other node leads. lost means that the node has not answered.
+func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*stranded]*relaywire.Claim) (lost bool) {
 	if r := ch.c.remote.relays[node]; r != nil {
 		r.hurry()
 		defer r.urgent.Store(false)
 	}
 	rc, err := ch.relayTo(amqp.MethodBasicConsume, some[0].ref)
 	if err != nil {
-		return
+		return true
 	}
 	rc.prepare(rc.prefetch)
 	for _, p := range some {
@@ -386,7 +400,7 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 	}
 	var results []relaywire.ClaimResult
 	reply, err := rc.call(relaywire.Request{Kind: relaywire.RequestReattach, Body: relaywire.ToJSON(list)}, false)
-	lost := err != nil || json.Unmarshal(reply.args, &results) != nil || len(results) != len(some)
+	lost = err != nil || json.Unmarshal(reply.args, &results) != nil || len(results) != len(some)
 	for i, p := range some {
 		if !lost {
 			p.result = results[i]
@@ -395,6 +409,7 @@ func (ch *channel) reattachRemote(node string, some []*stranded, claims map[*str
 			rc.forget(p.sub.consume.ConsumerTag)
 		}
 	}
+	return lost
 }
 
 // release passes the deliveries of the stranded sources that have ended to their new sources, and

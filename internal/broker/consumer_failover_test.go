@@ -2,10 +2,14 @@ package broker
 
 import (
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"amqpd/amqp"
+	"amqpd/internal/cluster"
 	"amqpd/internal/cluster/meta"
 )
 
@@ -127,4 +131,31 @@ func TestFailover_AbandonedAutoAckConsumer(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A node that is stopping still leads its queues, and hangs up on each new relay. The client's node must not dial it in a busy loop.
+func TestFailover_PausesBetweenRefusedRelays(t *testing.T) {
+	t.Parallel()
+	const refusals, leastPauses = 12, 4 // an attempt dials at most twice
+	nodes := new(testCluster).settle(t, 2)
+	mirrorAll(t, nodes[0])
+	home, k := dial(t, nodes[0]).guest(), dial(t, nodes[1]).guest()
+	home.durable(1, "q", nil)
+	k.consume(1, "q", false)
+	var dials atomic.Int32
+	nodes[0].node.HandleShared(serviceRelay, func(from cluster.Peer, conn net.Conn) {
+		if dials.Add(1) > refusals {
+			nodes[0].serveRelay(from, conn)
+		}
+	})
+	began := time.Now()
+	nodes[0].cluster.(*testNode).cut()
+	home.publish(1, "", "q", persistent, "m")
+	eventually(t, "a relay is served", func() bool { return dials.Load() > refusals })
+	if took := time.Since(began); took < leastPauses*rejoinPause*time.Millisecond {
+		t.Errorf("%d relays were dialled within %v", refusals, took)
+	}
+	k.deliver(1)
+	home.bye()
+	k.bye()
 }

@@ -44,6 +44,7 @@ type relay struct {
 	hangUp   func()         // closes nc
 	in       wire.PeerInput // only the goroutine uses it
 	flushDue bool           // the goroutine has appended to out
+	answered bool           // the other node has sent something; only the goroutine uses it
 	readAt   int64          // unix ms of the last read
 	out      wire.Output    // frames for the other node
 	consumed bool           // a channel has used it for deliveries
@@ -126,9 +127,18 @@ func (r *relay) read() {
 	}
 	c.out.Mu.Unlock()
 	if !ended {
-		c.Log().Warn("lost the relay to the node of a client's queues",
-			slog.String("node", c.b.node.NameOf(r.node)), slog.Any("error", err))
+		r.warnOfLoss(err)
 		c.post(r.failOver)
+	}
+}
+
+// warnOfLoss logs the loss of the relay. A node that is stopping hangs up on every attempt of every client, so the relays that
+// were never answered share one warning.
+func (r *relay) warnOfLoss(err error) {
+	const text = "lost the relay to the node of a client's queues"
+	node := r.c.b.node
+	if r.answered || node.MayWarn(0, text) {
+		r.c.Log().Warn(text, slog.String("node", node.NameOf(r.node)), slog.Any("error", err))
 	}
 }
 
@@ -138,6 +148,7 @@ func (r *relay) serve() error {
 	for {
 		b, err := r.in.Read(r.nc)
 		r.readAt = r.c.b.clock()
+		r.answered = r.answered || len(b) > 0
 		used, need, ferr := r.frames(b)
 		if ferr != nil {
 			return ferr
