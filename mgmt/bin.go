@@ -51,7 +51,7 @@ var undoneSchema = resourceSchema{
 	name: "UndoResult",
 	shown: []input{
 		{name: "returned", kind: "integer", doc: "The messages that are back in a queue", required: true},
-		{name: "expired", kind: "integer", doc: "Those of them whose TTL had run out, so that their queue expires them at once"},
+		{name: "expired", kind: "integer", doc: "Those of them whose TTL had run out, so that their queue dead-letters them at once"},
 		{name: "damaged", kind: "integer", doc: "The messages that could not be read"},
 		{name: "declared", kind: "integer", doc: "The queues, bindings and other definitions that were missing"},
 		{name: "left", kind: "integer", doc: "The messages that found no room, and are still in the bin"},

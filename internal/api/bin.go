@@ -61,7 +61,7 @@ func (r *Removal) NeedsTarget() bool {
 // Undone is the result of POST /api/bin/{id}/undo.
 type Undone struct {
 	Returned int64 `json:"returned"` // messages that are back in a queue
-	Expired  int64 `json:"expired"`  // those of Returned whose TTL had run out, so that their queue expires them at once
+	Expired  int64 `json:"expired"`  // those of Returned whose TTL had run out, so that their queue dead-letters them at once
 	Damaged  int64 `json:"damaged"`  // messages that could not be read
 	Declared int   `json:"declared"` // queues, bindings and other definitions that were missing
 

@@ -109,6 +109,15 @@ func (h binHost) LeaderOf(to bin.Target) (string, error) {
 	return r.home().node, nil
 }
 
+func (h binHost) DropsExpired(to bin.Target) bool {
+	r, err := h.queueOf(to)
+	if err != nil || r.delays != nil { // the step of the undo reports the error
+		return false
+	}
+	settings, _ := r.settings()
+	return !settings.DeadLetter
+}
+
 func (h binHost) Return(to bin.Target, list []archive.Message) bin.Outcome {
 	b := h.b
 	r, err := h.queueOf(to)

@@ -3,6 +3,7 @@ package broker
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -442,6 +443,34 @@ func TestBin_AnotherQueueEndsDeadlinesAndLeavesTheDefinitions(t *testing.T) {
 		if done := undoAll(t, b, onlyRemoval(t, b, api.Deleted, 0), ""); done.Declared != 1 {
 			t.Errorf("the second undo: %+v", done)
 		}
+		wantEmptyBin(t, b)
+	})
+}
+
+// The bin has the only copy of a message, so an undo must not hand it to a queue that would drop it at once.
+func TestBin_UndoLeavesWhatItsQueueWouldDropAsExpired(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{BinTime: day}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", nil)
+		shortLived := &amqp.PropertyList{DeliveryMode: 2, Expiration: "1000"}
+		var expired, fresh []string
+		for _, n := range []int{3000, 1, 700} { // whole blocks, and parts of blocks
+			expired = append(expired, fillQueue(k, "q", n, shortLived)...)
+			fresh = append(fresh, fillQueue(k, "q", n, persistent)...)
+		}
+		expired = append(expired, fillQueue(k, "q", 2, shortLived)...)
+		call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"})
+		elapse(2 * time.Second)
+		r := onlyRemoval(t, b, api.Deleted, len(expired)+len(fresh))
+		for _, returned := range []int{len(fresh), 0} {
+			done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{})
+			if err != nil || done.Returned != int64(returned) || done.Left != int64(len(expired)) || !strings.Contains(done.Shortfall(), "TTL") {
+				t.Fatalf("the undo: %+v, %v", done, err)
+			}
+		}
+		wantBodies(t, b, "q", fresh, 0)
+		undoAll(t, b, onlyRemoval(t, b, api.Deleted, len(expired)), "look")
+		wantBodies(t, b, "look", expired, 0)
 		wantEmptyBin(t, b)
 	})
 }

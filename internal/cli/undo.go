@@ -363,7 +363,7 @@ func showUndoProgress(ctx context.Context, c *call, r *api.Removal) (end func())
 // noteUndone says what the person still has to know or do after an undo.
 func noteUndone(c *call, r *api.Removal, done *api.Undone) {
 	if done.Expired > 0 {
-		c.say("The TTL of %s had run out, so the queue has expired or dead-lettered them at once.", terminal.Counted(done.Expired, "message"))
+		c.say("The TTL of %s had run out, so the queue has dead-lettered them at once.", terminal.Counted(done.Expired, "message"))
 	}
 	for _, definition := range done.Skipped {
 		c.say("Skipped: %s", definition)

@@ -20,6 +20,8 @@ type Host interface {
 	Bounds() Bounds
 	// LeaderOf returns the ID of the node that leads a target, or why the target cannot take messages now.
 	LeaderOf(to Target) (node string, err error)
+	// DropsExpired reports whether a target is a queue without a dead-letter exchange, in which an expired message would end.
+	DropsExpired(to Target) bool
 	// Return adds messages to a target that this node leads, in order, and waits until they are as safe as confirmed ones.
 	Return(to Target, list []archive.Message) Outcome
 	// FillStream adds a block to a stream that this node leads, if the stream is in the state that the step expects. It waits until

@@ -1,6 +1,7 @@
 package bin
 
 import (
+	"cmp"
 	"slices"
 
 	"amqpd/internal/broker/queues/seqrange"
@@ -12,6 +13,7 @@ type block struct {
 	entries store.Packed
 	used    usage
 	at      int64
+	last    uint64 // the sequence number of its last entry
 	marker  uint64 // the sequence number of its note in the store, or 0 if all its messages are transient
 }
 
@@ -24,7 +26,7 @@ func (k *block) pack(entries []store.Entry) {
 	if len(entries) == 0 {
 		return
 	}
-	k.entries = store.Pack(entries)
+	k.entries, k.last = store.Pack(entries), entries[len(entries)-1].Seq
 	k.used = usage{messages: int64(len(entries)), memory: int64(cap(k.entries) + blockMemory)}
 	for i := range entries {
 		k.used.bodies += int64(entries[i].Size)
@@ -41,14 +43,10 @@ func (b *Bin) appendBlock(p *part, k *block) {
 	b.count(p, k.used, 1)
 }
 
-// oldestBlock returns a part's first block, or nil.
-func (b *Bin) oldestBlock(p *part) *block {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if len(p.blocks) == 0 {
-		return nil
-	}
-	return p.blocks[0]
+// blocksFrom returns the part's blocks, without those that end before a sequence number. REQUIRES Bin.mu.
+func (p *part) blocksFrom(seq uint64) []*block {
+	first, _ := slices.BinarySearchFunc(p.blocks, seq, func(k *block, seq uint64) int { return cmp.Compare(k.last, seq) })
+	return p.blocks[first:]
 }
 
 func everyEntry(*store.Entry) bool { return true }

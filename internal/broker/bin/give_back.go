@@ -67,6 +67,9 @@ type Cursor struct {
 	// Before keeps out the dead letters that have arrived since the undo began. They may be the returned ones, whose
 	// exchange is still missing.
 	Before uint64
+	// LastExpired is the sequence number of the last message of the part that stays in the bin because it has expired, or 0.
+	// All messages before that one stay too.
+	LastExpired uint64
 }
 
 // Progress is the result of one call of GiveBack.
@@ -90,7 +93,8 @@ func (b *Bin) GiveBack(r Request) (result Progress) {
 		return Progress{Done: true, Problems: []string{leftMeanwhile}}
 	}
 	x.undos++
-	result.Next = Cursor{Part: r.From.Part, Before: cmp.Or(r.From.Before, b.next)}
+	result.Next = r.From
+	result.Next.Before = cmp.Or(r.From.Before, b.next)
 	b.mu.Unlock()
 	x.undoing.Lock()
 	defer x.undoing.Unlock()
@@ -104,6 +108,7 @@ func (b *Bin) GiveBack(r Request) (result Progress) {
 			break
 		}
 		result.Next.Part++
+		result.Next.LastExpired = 0
 	}
 	b.mu.Lock()
 	x.undos--
@@ -142,6 +147,9 @@ func (u *undo) giveBack(p *part) bool {
 			return true
 		case len(entries) == 0 && (isStalled || !isFilling): // a deleted queue may add messages for as long as it owes dead letters
 			u.finish(p)
+			if u.result.Next.LastExpired != 0 {
+				u.giveUp(p, fmt.Sprintf("their TTL has run out, so queue '%s' would drop them: undo them into another queue, which ends that TTL", p.Name))
+			}
 			return true
 		case outcome.Stored == 0:
 			b.node.Sleep(retryPause)
@@ -171,14 +179,45 @@ func (u *undo) finish(p *part) {
 	}
 }
 
-// peek returns the entries for the next step, each with a reference for the caller.
+// target returns where the undo puts a part's messages.
+func (u *undo) target(p *part) Target {
+	to := Target{Vhost: u.request.Vhost, Birth: u.request.Birth, Kind: p.Kind, Name: p.Name}
+	if u.request.To != "" {
+		to.Kind, to.Name = api.RemovedQueue, u.request.To
+	}
+	return to
+}
+
+// candidates returns the entries that the next step may return, oldest first. If leavesExpired is true, it passes over the messages
+// whose TTL has run out. REQUIRES Bin.mu.
+func (u *undo) candidates(p *part, leavesExpired bool) (entries []store.Entry) {
+	now, cursor := u.b.host.Now(), &u.result.Next
+	var unpacked []store.Entry
+	for _, k := range p.blocksFrom(cursor.LastExpired + 1) {
+		if len(entries) >= stepMessages {
+			break
+		}
+		unpacked = k.entries.Unpack(unpacked[:0])
+		for _, e := range unpacked {
+			isLeft := e.Seq <= cursor.LastExpired || (leavesExpired && e.Expiry != 0 && e.Expiry <= now)
+			if !isLeft {
+				entries = append(entries, e)
+			} else if len(entries) == 0 {
+				cursor.LastExpired = max(cursor.LastExpired, e.Seq)
+			}
+		}
+	}
+	return entries
+}
+
+// peek returns the entries for the next step, each with a reference for the caller. The bin has the only copy of a message, so it
+// keeps an expired one that its queue would drop at once. In a queue that the operator has chosen, the old TTL ends.
 func (u *undo) peek(p *part) (entries []store.Entry, isFilling bool) {
 	b := u.b
+	leavesExpired := u.request.To == "" && b.host.DropsExpired(u.target(p))
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for i := 0; i < len(p.blocks) && len(entries) < stepMessages; i++ {
-		entries = p.blocks[i].entries.Unpack(entries)
-	}
+	entries = u.candidates(p, leavesExpired)
 	n, size := 0, 0
 	for ; n < min(len(entries), stepMessages) && size < stepBytes; n++ {
 		e := &entries[n]
@@ -199,17 +238,14 @@ func (u *undo) peek(p *part) (entries []store.Entry, isFilling bool) {
 func (u *undo) step(p *part, entries []store.Entry) Outcome {
 	b := u.b
 	defer b.store.ReleaseAll(positionsOf(entries))
-	to := Target{Vhost: u.request.Vhost, Birth: u.request.Birth, Kind: p.Kind, Name: p.Name}
-	if u.request.To != "" {
-		to.Kind, to.Name = api.RemovedQueue, u.request.To
-	}
+	to := u.target(p)
 	leader, err := b.host.LeaderOf(to)
 	if err != nil {
 		return Outcome{Problem: err.Error()}
 	}
 	list, err := u.read(p, entries)
 	if len(list) == 0 && err != nil {
-		return u.skipIfDamaged(p, &entries[0], err)
+		return u.skipIfDamaged(p, entries[0], err)
 	}
 	earlier := b.setDoubt(p, entries[len(list)-1].Seq)
 	b.store.Wait(b.store.End())
@@ -222,7 +258,7 @@ func (u *undo) step(p *part, entries []store.Entry) Outcome {
 	}
 	u.result.Returned += int64(outcome.Stored)
 	if outcome.Stored > 0 {
-		b.takeUpTo(p, entries[outcome.Stored-1].Seq)
+		b.take(p, entries[:outcome.Stored])
 	}
 	if !outcome.Unknown {
 		b.replaceDoubt(p, earlier)
@@ -265,23 +301,27 @@ func adaptToOtherQueue(p *part, m *archive.Message) {
 }
 
 // skipIfDamaged drops a message that can never be read, so that it does not hold up those behind it.
-func (u *undo) skipIfDamaged(p *part, e *store.Entry, err error) Outcome {
+func (u *undo) skipIfDamaged(p *part, e store.Entry, err error) Outcome {
 	if !store.Lost(err) {
 		return Outcome{Problem: fmt.Sprintf("a message cannot be read now: %v", err)}
 	}
 	u.result.Damaged++
-	u.b.takeUpTo(p, e.Seq)
+	u.b.take(p, []store.Entry{e})
 	return Outcome{Stored: 1}
 }
 
-// takeUpTo takes the entries up to a sequence number out of a part.
-func (b *Bin) takeUpTo(p *part, last uint64) {
-	for taken := int64(1); taken > 0; {
-		first := b.oldestBlock(p)
-		if first == nil {
-			return
-		}
-		taken = b.takeFrom(p, first, func(e *store.Entry) bool { return e.Seq <= last })
+// take takes some entries, which are in ascending order, out of a part.
+func (b *Bin) take(p *part, entries []store.Entry) {
+	b.mu.Lock()
+	blocks := p.blocksFrom(entries[0].Seq)
+	behind := p.blocksFrom(entries[len(entries)-1].Seq)
+	blocks = slices.Clone(blocks[:min(len(blocks)-len(behind)+1, len(blocks))])
+	b.mu.Unlock()
+	for _, k := range blocks {
+		b.takeFrom(p, k, func(e *store.Entry) bool {
+			_, found := slices.BinarySearchFunc(entries, e.Seq, func(e store.Entry, seq uint64) int { return cmp.Compare(e.Seq, seq) })
+			return found
+		})
 	}
 }
 

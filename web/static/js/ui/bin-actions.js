@@ -29,7 +29,7 @@ const Outcome = ({ undone, done }) => html`
     <p class="strong" role="status">${summaryOf(undone)}.</p>
     ${undone.reason && html`<${Note} tone="bad" title="Not all is back">${`The node reported: ${undone.reason}.`}<//>`}
     ${undone.expired > 0 && html`
-      <${Note} tone="warn" title=${`The TTL of ${plural(undone.expired, 'message')} had run out`}>The queue has expired or dead-lettered them at once.<//>`}
+      <${Note} tone="warn" title=${`The TTL of ${plural(undone.expired, 'message')} had run out`}>The queue has dead-lettered them at once.<//>`}
     ${undone.skipped.length > 0 && html`
       <ul class="bullets" aria-label="Skipped definitions">${undone.skipped.map((text) => html`<li class="break">Skipped: ${text}</li>`)}</ul>`}
     ${undone.permissions.length > 0 && html`
