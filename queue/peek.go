@@ -75,6 +75,9 @@ func (r *ring) each(set func(*chunk) uint64, level int, yield func(store.Entry) 
 	return true
 }
 
+// Browsable returns the number of the messages that Browse yields. They include the dead letters that have not left yet.
+func (q *Queue) Browsable() int { return q.ring.live - q.ring.count(markNote) - q.left().purged }
+
 // Browse yields each message, and whether it counts as ready, in Seq order starting at from. The queue must not
 // change during the iteration.
 func (q *Queue) Browse(from uint64) iter.Seq2[store.Entry, bool] {

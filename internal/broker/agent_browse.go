@@ -50,7 +50,7 @@ type Browsed struct {
 type BrowsePage struct {
 	Messages []Browsed
 	Examined int    // messages checked against the filter
-	Total    int    // messages in the queue
+	Total    int    // messages in the queue, with its dead letters, which the pages list too
 	Next     uint64 // From for the next page, or 0 after the last
 }
 
@@ -215,7 +215,7 @@ func (q *localQueue) peek(at *span, most int) (list []peeked) {
 	if q.gone {
 		return nil
 	}
-	at.total = q.core.Ready() + q.core.Unacked() + q.core.Waiting()
+	at.total = q.core.Browsable()
 	list = make([]peeked, 0, min(most, at.total))
 	walk := q.core.Browse
 	if at.newest {

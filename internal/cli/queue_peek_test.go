@@ -29,6 +29,14 @@ func TestPeek_AllEndsWhilePublishersGoOn(t *testing.T) {
 	}
 }
 
+func TestPeek_AllReadsBeyondDeadLettersThatWait(t *testing.T) {
+	n := startNode(t)
+	arguments := object{"x-queue-type": "quorum", "x-overflow": "reject-publish", "x-dead-letter-strategy": "at-least-once", "x-dead-letter-exchange": "missing"}
+	n.queueWith("q", arguments, numberLines(1, 1101))
+	n.api(http.MethodPost, "/api/queues/%2F/q/get", object{"count": 1100, "ackmode": "reject_requeue_false", "encoding": "auto"}, nil)
+	contains(t, n.ok("queue", "peek", "q", "--all", "--json").errOut, "Saved 1,101 messages")
+}
+
 func TestPeek_AllSaysThatMessagesHaveLeft(t *testing.T) {
 	n := startNode(t)
 	n.queueWith("q", object{}, numberLines(1, 600))
