@@ -147,7 +147,7 @@ func (a *Authenticator) checkDistance(user string, r Request) error {
 	case peer > allowed:
 		return ErrLoopbackOnly
 	case r.Behind > allowed:
-		return fmt.Errorf("%w, and this request was sent for a page of another site or by a proxy", ErrLoopbackOnly)
+		return fmt.Errorf("%w, and this request was sent under a host name from the internet, for a page of another site, or by a proxy", ErrLoopbackOnly)
 	}
 	return nil
 }
