@@ -182,13 +182,14 @@ func (b *Bin) evict(x *removal) {
 
 // candidate is a copy of what chooseEvicted needs of a removal, because that function runs without the lock.
 type candidate struct {
-	removal   *removal
-	id        string
-	used      usage
-	at        int64
-	vhost     string
-	isLetters bool
-	crowd     int // see sortByCrowding
+	removal     *removal
+	id          string
+	used        usage
+	at          int64
+	vhost       string
+	isLetters   bool
+	isTemporary bool
+	crowd       int // see sortByCrowding
 }
 
 // candidates returns all removals if some must go, and otherwise none.
@@ -204,16 +205,19 @@ func (b *Bin) candidates(now int64) (all []candidate) {
 			continue
 		}
 		first := x.parts[0]
-		all = append(all, candidate{removal: x, id: x.id, used: x.used, at: first.At, vhost: first.Vhost, isLetters: first.Reason == api.DeadLetters})
+		all = append(all, candidate{
+			removal: x, id: x.id, used: x.used, at: first.At, vhost: first.Vhost,
+			isLetters: first.Reason == api.DeadLetters, isTemporary: first.isOfTemporaryQueue(),
+		})
 	}
 	return all
 }
 
 // chooseEvicted returns the removals that must go so that the others fit.
 //
-// A removal that is too large by itself goes first, and so pushes nothing out. Dead letters follow. After those, the virtual
-// host and hour with the most removals loses its smallest one. So a test suite that purges all day evicts its own removals, and
-// not yesterday's mistake.
+// A removal that is too large by itself goes first, and so pushes nothing out. Dead letters follow, while bytes are short. After
+// those, the largest crowd loses its smallest removal. So a test suite that purges all day evicts its own removals, and not
+// yesterday's mistake. So does an application whose queues keep expiring.
 func chooseEvicted(all []candidate, bounds Bounds) (evicted []candidate) {
 	most := maxRemovals
 	if len(all) > maxRemovals {
@@ -242,9 +246,11 @@ func chooseEvicted(all []candidate, bounds Bounds) (evicted []candidate) {
 			others = append(others, c)
 		}
 	}
-	for i := 0; i < len(letters) && !fits(); i++ {
-		evict(letters[i])
+	for len(letters) > 0 && !bounds.allow(used) {
+		evict(letters[0])
+		letters = letters[1:]
 	}
+	others = append(others, letters...)
 	sortByCrowding(others)
 	for i := 0; i < len(others) && !fits(); i++ {
 		evict(others[i])
@@ -252,16 +258,18 @@ func chooseEvicted(all []candidate, bounds Bounds) (evicted []candidate) {
 	return evicted
 }
 
-// sortByCrowding takes candidates that are sorted by size, and puts them into the order in which they are evicted. The crowd of
-// a candidate is the number of removals that its virtual host and hour still have when all their smaller ones are gone.
+// sortByCrowding puts candidates into the order in which they are evicted. A crowd is the removals of one virtual host and hour, and
+// dead letters and temporary queues each form crowds of their own. The list must have each crowd sorted by size. The field crowd
+// becomes the number of removals that a candidate's crowd still has when all its smaller ones are gone.
 func sortByCrowding(list []candidate) {
 	type hour struct {
-		vhost  string
-		number int64
+		vhost                  string
+		number                 int64
+		isLetters, isTemporary bool
 	}
 	counts := map[hour]int{}
 	for i := range slices.Backward(list) {
-		key := hour{list[i].vhost, list[i].at / time.Hour.Milliseconds()}
+		key := hour{list[i].vhost, list[i].at / time.Hour.Milliseconds(), list[i].isLetters, list[i].isTemporary}
 		counts[key]++
 		list[i].crowd = counts[key]
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"amqpd/internal/api"
 	"amqpd/internal/broker/stats/undelivered"
 )
 
@@ -54,6 +55,28 @@ func TestChooseEvicted_ATestSuiteEvictsItself(t *testing.T) {
 	got := idsOf(chooseEvicted(all, Bounds{Disk: 1 << 40, Memory: 1 << 40}))
 	if len(got) != evictedAtOnce+1 || slices.Contains(got, "yesterday") {
 		t.Errorf("evicted %d removals: %q", len(got), got)
+	}
+}
+
+// Applications leave queues behind all day, and those may each have more messages than a mistake of the same hour.
+func TestCandidates_TemporaryQueuesEvictEachOther(t *testing.T) {
+	b := &Bin{removals: map[string]*removal{}, named: map[string]map[string]*removal{}, bounds: Bounds{Disk: 1 << 40, Memory: 1 << 40}}
+	keep := func(r Record, bytes int64) { b.count(b.partFor(&r), usage{bodies: bytes}, 1) }
+	for i := range maxRemovals {
+		keep(Record{ID: fmt.Sprint(i), Reason: api.Deleted}, 1000)
+	}
+	keep(Record{ID: "purge", Reason: api.Purged}, 1)
+	keep(Record{ID: "deletion", Reason: api.Deleted, Durable: true}, 1)
+	keep(Record{ID: "vhost", Reason: api.Deleted, InVhost: true}, 1)
+	keep(Record{ID: "letters", Reason: api.DeadLetters}, 1)
+	evicted := chooseEvicted(b.candidates(0), b.bounds)
+	if len(evicted) != evictedAtOnce+4 {
+		t.Errorf("evicted %d removals", len(evicted))
+	}
+	for _, c := range evicted {
+		if c.used.bodies == 1 {
+			t.Errorf("evicted the %s", c.id)
+		}
 	}
 }
 

@@ -94,6 +94,11 @@ type Record struct {
 // hasDefinitions reports whether the part is of use even when it has no messages.
 func (r *Record) hasDefinitions() bool { return r.Reason == api.Deleted && r.Durable }
 
+// isOfTemporaryQueue reports whether the part has the remains of a queue that was not durable, or that has ended by itself.
+func (r *Record) isOfTemporaryQueue() bool {
+	return r.Reason == api.Deleted && !r.Durable && !r.InVhost
+}
+
 // idBytes is the length of an ID before it is written in hexadecimal.
 const idBytes = 6
 
