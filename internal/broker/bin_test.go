@@ -343,6 +343,23 @@ func TestBin_DeadLettersThatNoQueueTook(t *testing.T) {
 	wantEmptyBin(t, b)
 }
 
+// An argument can only be corrected by declaring the queue again, and the undo of dead letters has no definition to bring back.
+func TestBin_DeadLettersReturnToACorrectedQueue(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("misspelt")}})
+	fillQueue(k, "q", 1, persistent)
+	k.get(1, "q", false)
+	k.send(1, &amqp.BasicReject{DeliveryTag: 1})
+	r := onlyRemoval(t, b, api.DeadLetters, 1)
+	call[amqp.QueueDeleteOk](k, 1, &amqp.QueueDelete{Queue: "q"})
+	k.durable(1, "q", amqp.Table{{Key: "x-dead-letter-exchange", Value: amqp.LongStr("amq.fanout")}})
+	if done := undoAll(t, b, r, ""); done.Shortfall() != "" {
+		t.Errorf("the undo has failed: %s", done.Shortfall())
+	}
+}
+
 // A consumer has had a rejected message, even if that was its first delivery.
 func TestBin_RejectedMessageReturnsAsRedelivered(t *testing.T) {
 	t.Parallel()
@@ -472,6 +489,28 @@ func TestBin_UndoLeavesWhatItsQueueWouldDropAsExpired(t *testing.T) {
 		undoAll(t, b, onlyRemoval(t, b, api.Deleted, len(expired)), "look")
 		wantBodies(t, b, "look", expired, 0)
 		wantEmptyBin(t, b)
+	})
+}
+
+// The messages of a virtual host cannot go to another queue, so the undo must name a way that works.
+func TestBin_ExpiredMessagesOfAVhostLeaveAsDeadLetters(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{BinTime: day}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", amqp.Table{{Key: "x-message-ttl", Value: amqp.Long(1000)}})
+		k.durable(1, "dead", nil)
+		bodies := fillQueue(k, "q", 3, persistent)
+		k.bye()
+		put(t, b, meta.DeleteVhost{Name: "/"})
+		elapse(2 * time.Second)
+		r := onlyRemoval(t, b, api.Deleted, 3)
+		done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{})
+		if advice := done.Shortfall(); err != nil || !strings.Contains(advice, "dead-letter exchange") || strings.Contains(advice, "another queue") {
+			t.Fatalf("the undo: %+v, %v", done, err)
+		}
+		putPolicy(t, b, "^q$", policy.Definition{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"})
+		undoAll(t, b, r, "")
+		elapse(time.Second)
+		wantBodies(t, b, "dead", bodies, 0)
 	})
 }
 

@@ -306,6 +306,9 @@ func (a *binAccess) toDeclare(r *removal, definitions bin.Definitions, vhost str
 		return nil, nil, a.may(vhost, api.RemovedQueue, to.To, configure, write)
 	}
 	commands, skipped = definitions.Missing(vhost, view)
+	if r.Reason != api.Deleted { // the removal has taken only messages, so it does not matter how their queue is declared by now
+		skipped = nil
+	}
 	if a.hasItsVhost(&r.record) {
 		err = a.agents[vhost].withChannel(func(ch *channel) error { return ch.c.mayDeclareAgain(commands) })
 	}

@@ -148,7 +148,7 @@ func (u *undo) giveBack(p *part) bool {
 		case len(entries) == 0 && (isStalled || !isFilling): // a deleted queue may add messages for as long as it owes dead letters
 			u.finish(p)
 			if u.result.Next.LastExpired != 0 {
-				u.giveUp(p, fmt.Sprintf("their TTL has run out, so queue '%s' would drop them: undo them into another queue, which ends that TTL", p.Name))
+				u.giveUp(p, p.adviceOnExpired())
 			}
 			return true
 		case outcome.Stored == 0:
@@ -159,6 +159,15 @@ func (u *undo) giveBack(p *part) bool {
 			progressed = time.Now()
 		}
 	}
+}
+
+// adviceOnExpired says how to get the expired messages that an undo has left in the bin.
+func (p *part) adviceOnExpired() string {
+	remedy := "undo them into another queue, which ends that TTL"
+	if p.InVhost { // the undo of a virtual host takes no other queue
+		remedy = "give it a dead-letter exchange by a policy, and repeat the undo"
+	}
+	return fmt.Sprintf("their TTL has run out, so queue '%s' would drop them: %s", p.Name, remedy)
 }
 
 func (u *undo) giveUp(p *part, problem string) {
