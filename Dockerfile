@@ -3,7 +3,7 @@ ARG VARIANT=debian
 # Any Debian release works as the base.
 ARG BASE=debian:stable-slim
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

@@ -3,7 +3,7 @@
 
 # golangci-lint runs vet, staticcheck and the other linters in .golangci.yml. Go builds it on first
 # use, which takes a minute and a half, and caches it.
-GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 GOVULNCHECK = golang.org/x/vuln/cmd/govulncheck@v1.11.0
 # The timeout for the tests of one package, long enough for a slow and busy laptop.
 TEST_TIMEOUT ?= 40m

@@ -47,7 +47,7 @@ func TestLicences_UnknownOnesAreRefused(t *testing.T) {
 	type files = map[string]string // an empty text leaves the file out
 	project := files{
 		"LICENSE":                         mit,
-		"go.mod":                          "module p\ngo 1.26\nrequire example.com/dep v1.0.0\nreplace example.com/dep => ./dep\n",
+		"go.mod":                          "module p\ngo 1.27\nrequire example.com/dep v1.0.0\nreplace example.com/dep => ./dep\n",
 		"cmd/amqpd/main.go":               "package main\nimport _ \"example.com/dep/bundled/code\"\n",
 		"dep/go.mod":                      "module example.com/dep\n",
 		"dep/LICENSE":                     mit,

@@ -10,7 +10,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
-      image: node:20-bookworm # Debian, with git, a C compiler and npm
+      image: node:26-bookworm # Debian, with git, a C compiler and npm
       options: --privileged --init # for network namespaces and mounts
     steps:
       - uses: actions/checkout@v4

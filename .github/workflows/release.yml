@@ -9,7 +9,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 120
     container:
-      image: node:20-bookworm # Debian, with git, a C compiler and npm
+      image: node:26-bookworm # Debian, with git, a C compiler and npm
       options: --privileged --init # for network namespaces and mounts
     steps:
       - uses: actions/checkout@v4
@@ -37,7 +37,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26" # its newest patch release; go.mod names the oldest, which lacks the security fixes
+          go-version: "1.27" # its newest patch release; go.mod names the oldest, which lacks the security fixes
           check-latest: true
       - run: make package VERSION="${GITHUB_REF_NAME#v}"
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." dist/*

@@ -15,6 +15,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26" # as for the packages in release.yml, because the standard library is checked too
+          go-version: "1.27" # as for the packages in release.yml, because the standard library is checked too
           check-latest: true
       - run: make vulnerabilities

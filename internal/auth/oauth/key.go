@@ -67,7 +67,7 @@ func parseJWK(text []byte, secret bool) (Key, error) {
 	if m.KTY == "MAC" && m.Value != "" && secret {
 		return Key{[]byte(m.Value), algorithm}, nil
 	}
-	jwk, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKMarshalOptions{Private: secret}, jwkset.JWKValidateOptions{SkipAll: true})
+	jwk, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKReadOptions{Private: secret, Validate: jwkset.JWKValidateOptions{SkipAll: true}})
 	if err != nil {
 		return Key{}, errors.New("is not a JSON web key of a supported type")
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // GoRelease is the release of Go whose runtime and library the edits quote.
-const GoRelease = "1.26"
+const GoRelease = "1.27"
 
 // Overlay is a set of edited source files.
 type Overlay struct {
