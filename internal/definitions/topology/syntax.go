@@ -2,7 +2,7 @@ package topology
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"regexp"
@@ -50,11 +50,12 @@ func parseYAML(content []byte) (*yaml.Node, error) {
 	return root, err
 }
 
-// jsonParser converts valid JSON to nodes. The YAML library cannot do that, because it refuses some of JSON's escapes, and
-// json.Decoder.Token takes ten times as long.
+// jsonParser converts JSON to nodes. The YAML library cannot do that, because it refuses some of JSON's escapes.
 type jsonParser struct {
-	rest string
-	line int
+	tokens  *jsontext.Decoder
+	content []byte
+	counted int64 // the offset up to which line has counted the content
+	line    int
 }
 
 func parseJSON(content []byte) (*yaml.Node, error) {
@@ -62,59 +63,43 @@ func parseJSON(content []byte) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := jsonParser{rest: string(content), line: 1}
-	return p.node(), nil
+	// pairs reports a duplicate name, with its line.
+	tokens := jsontext.NewDecoder(bytes.NewBuffer(content), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	p := jsonParser{tokens: tokens, content: content, line: 1}
+	return p.node()
 }
 
 // node returns the next key or value, or nil at the end of an object or an array.
-func (p *jsonParser) node() *yaml.Node {
-	start := strings.TrimLeft(p.rest, ",: \t\r\n")
-	p.line += strings.Count(p.rest[:len(p.rest)-len(start)], "\n")
-	p.rest = start
-	switch p.rest[0] {
-	case '}', ']':
-		p.take(1)
-		return nil
-	case '{':
-		return p.collection(yaml.MappingNode)
-	case '[':
-		return p.collection(yaml.SequenceNode)
-	case '"':
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Line: p.line, Value: p.text()}
+func (p *jsonParser) node() (*yaml.Node, error) {
+	token, err := p.tokens.ReadToken()
+	if err != nil {
+		return nil, err
 	}
-	word := p.take(len(p.rest) - len(strings.TrimLeft(p.rest, "+-.0123456789Eaeflnrstu"))) // a number, true, false or null
-	return &yaml.Node{Kind: yaml.ScalarNode, Line: p.line, Value: word}
+	end := p.tokens.InputOffset()
+	p.line += bytes.Count(p.content[p.counted:end], []byte("\n"))
+	p.counted = end
+	switch token.Kind() {
+	case jsontext.KindEndObject, jsontext.KindEndArray:
+		return nil, nil
+	case jsontext.KindBeginObject:
+		return p.collection(yaml.MappingNode)
+	case jsontext.KindBeginArray:
+		return p.collection(yaml.SequenceNode)
+	case jsontext.KindString:
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.DoubleQuotedStyle, Line: p.line, Value: token.String()}, nil
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Line: p.line, Value: token.String()}, nil // a number, true, false or null
 }
 
-func (p *jsonParser) collection(kind yaml.Kind) *yaml.Node {
+func (p *jsonParser) collection(kind yaml.Kind) (*yaml.Node, error) {
 	n := &yaml.Node{Kind: kind, Line: p.line}
-	p.take(1)
-	for child := p.node(); child != nil; child = p.node() {
+	for {
+		child, err := p.node()
+		if child == nil || err != nil {
+			return n, err
+		}
 		n.Content = append(n.Content, child)
 	}
-	return n
-}
-
-// text reads a string.
-func (p *jsonParser) text() string {
-	end, hasEscape := 1, false
-	for ; p.rest[end] != '"'; end++ {
-		if p.rest[end] == '\\' {
-			end, hasEscape = end+1, true
-		}
-	}
-	quoted := p.take(end + 1)
-	if !hasEscape {
-		return quoted[1:end]
-	}
-	var text string
-	_ = json.Unmarshal([]byte(quoted), &text) // the whole file is valid
-	return text
-}
-
-func (p *jsonParser) take(n int) (taken string) {
-	taken, p.rest = p.rest[:n], p.rest[n:]
-	return taken
 }
 
 func errorAt(n *yaml.Node, format string, args ...any) error {
