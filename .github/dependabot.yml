@@ -12,7 +12,7 @@ updates:
         # These two get proposals of their own, because the assumptions in internal/cluster/doc.go must be checked for each.
         exclude-patterns: [github.com/hashicorp/raft, github.com/hashicorp/memberlist]
   - package-ecosystem: github-actions
-    directory: /
+    directories: [/, /.github/actions/toolchains]
     schedule:
       interval: monthly
     commit-message:

@@ -17,9 +17,7 @@ jobs:
         with:
           fetch-depth: 0 # the releases are built from the history
           persist-credentials: false
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: go.mod
+      - uses: ./.github/actions/toolchains
       - run: git config --global --add safe.directory "$PWD"
       - run: make test-all
   simulator:

@@ -9,7 +9,7 @@
 set -u
 suites=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 top=$(cd "$suites/../../.." && pwd)
-PATH=$top/bin/nodejs/bin:$PATH # where test/tools/check-machine installs Node.js
+. "$top/test/tools/toolchains.sh"
 work=$(mktemp -d)
 passed=0 failed=0 skipped=0
 nodes=()
@@ -247,11 +247,13 @@ go_count() {
 	fi
 }
 
-# node_modules installs the packages of node/package.json into $work, and changes to that directory.
+# node_modules [DIR] installs the packages of DIR/package.json into $work, and changes to that directory. The default is
+# "node", which has the clients.
 node_modules() {
-	node --test-force-exit --version >/dev/null 2>&1 && command -v npm >/dev/null || leave_out "it takes Node.js 20.14 or later with npm"
-	cp "$suites"/node/package*.json "$work" && cd "$work" || give_up "no $suites/node"
-	"$top/test/tools/retry" timeout 180 npm ci --ignore-scripts --no-audit --no-fund --loglevel error >npm.log 2>&1 || { cat npm.log; give_up "npm cannot install the clients"; }
+	local dir=$suites/${1:-node}
+	has_node || leave_out "it takes Node.js 26 or later with npm"
+	cp "$dir"/package*.json "$work" && cd "$work" || give_up "no $dir"
+	"$top/test/tools/retry" timeout 180 npm ci --ignore-scripts --no-audit --no-fund --loglevel error >npm.log 2>&1 || { cat npm.log; give_up "npm cannot install $dir/package.json"; }
 }
 
 # node_tests ARG... runs Node's test runner and counts its tests.
@@ -282,21 +284,23 @@ python_tests() {
 
 # python_packages FILE installs a list of requirements into a virtual environment, which becomes $python.
 python_packages() {
-	python3 -c 'import ensurepip' 2>/dev/null || debian python3-venv
+	has_python || give_up "it takes $project_python with venv"
 	python=$work/venv/bin/python
-	python3 -m venv "$work/venv" && "$top/test/tools/retry" timeout 300 "$python" -m pip install -q --no-compile -r "$1" >"$work/pip.log" 2>&1 ||
+	"$project_python" -m venv "$work/venv" && "$top/test/tools/retry" timeout 300 "$python" -m pip install -q --no-compile -r "$1" >"$work/pip.log" 2>&1 ||
 		{ tail -n 20 "$work/pip.log"; give_up "pip cannot install $1"; }
 }
+
+need_java() { has_java || give_up "it takes a JDK of Java 25 or later"; }
 
 # maven_project DIR copies a directory of the suites to $work and changes to it. It downloads what pom.xml names, and
 # exports CLASSPATH.
 maven_project() {
-	command -v javac >/dev/null || debian openjdk-17-jdk-headless
-	command -v mvn >/dev/null || debian maven
+	need_java
+	has_maven || give_up "it takes Maven 3.10 or later"
 	cp "$suites/$1"/* "$work" && cd "$work" || give_up "no $suites/$1"
 	# Maven's local repository is not safe for two suites at once.
 	MAVEN_OPTS="${MAVEN_OPTS:-} ${quick_java[*]}" flock -o /tmp/amqpd-maven.lock "$top/test/tools/retry" timeout 300 mvn -B -q -U \
-		org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath -Dmdep.outputFile=classpath >maven.log 2>&1 ||
+		org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath -Dmdep.outputFile=classpath >maven.log 2>&1 ||
 		{ tail -n 20 maven.log; give_up "Maven cannot download the clients"; }
 	export CLASSPATH=$work/classes:$(cat classpath)
 }

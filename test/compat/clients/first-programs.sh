@@ -1,7 +1,8 @@
 #!/bin/bash
 # Runs the programs of the manual's page start/languages.md as they are printed, apart from the port.
 . "$(dirname "$0")/common.sh"
-debian curl librabbitmq-client-java openjdk-17-jdk-headless php-cli php-amqplib
+need_java
+debian curl librabbitmq-client-java php-cli php-amqplib
 node_modules
 use_broker
 

@@ -2,7 +2,8 @@
 # Runs a feature scenario with each of these clients from Debian's packages: RabbitMQ's Java client, Bunny
 # (Ruby), php-amqplib and aio-pika.
 . "$(dirname "$0")/common.sh"
-debian librabbitmq-client-java openjdk-17-jdk-headless ruby-bunny php-cli php-amqplib python3-aio-pika
+need_java
+debian librabbitmq-client-java ruby-bunny php-cli php-amqplib python3-aio-pika
 
 # session NAME COMMAND... runs a program that prints "ok WHAT" or "not ok WHAT: WHY" for each check, and
 # counts the results.
