@@ -51,7 +51,7 @@ const routes = table.map(([pattern, load]) => ({ words: pattern ? pattern.split(
 /**
  * Finds the page for a URL.
  * @param {string[]} segments
- * @returns {{load?: () => Promise<Function>, props: object, missing: boolean}}
+ * @returns {{load?: () => Promise<Function>, props: Record<string, any>, missing: boolean}}
  */
 export function find(segments) {
   const given = segments.length === 1 && segments[0] === '' ? [] : segments;

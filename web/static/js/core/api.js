@@ -139,7 +139,7 @@ const unescape = (text) => text.replace(/&(lt|gt|amp|quot|#39);/g, (e) => entiti
  */
 export const ifVersion = (version) => (version === undefined ? { 'If-None-Match': '*' } : { 'If-Match': `"${version}"` });
 
-/** Declares a queue or an exchange, and returns whether it is new. @param {string} path @param {object} body */
+/** Declares a queue or an exchange, and returns whether it is new. @param {string} path @param {Record<string, any>} body */
 export async function declare(path, body) {
   let isNew = false;
   await put(path, body, { onResponse: (response) => { isNew = response.status === 201; } });

@@ -26,7 +26,7 @@ export const isBeingDeleted = (path) => [...inProgress].some((roots) => isUnder(
  * Sends a DELETE. Pollers of the path and of paths below it pause meanwhile. They resume if the deletion
  * fails and stop if it succeeds. A page opened later polls again.
  * @param {string} path
- * @param {{parts?: string[], params?: object, headers?: Record<string,string>}} [options]
+ * @param {{parts?: string[], params?: Record<string, any>, headers?: Record<string,string>}} [options]
  * parts: other paths that the deletion removes; params: the query
  */
 export async function del(path, { parts = [], params = {}, ...options } = {}) {

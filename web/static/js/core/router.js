@@ -69,11 +69,11 @@ export function useRoute() {
 // Links to individual objects.
 
 /** @param {string} vhost @param {string} name */
-export const queueHref = (vhost, name, query) => href(['queues', vhost, name], query);
+export const queueHref = (vhost, name, query = {}) => href(['queues', vhost, name], query);
 /** The page that shows a queue's or a stream's messages. @param {{vhost: string, name: string, type?: string}} q */
 export const messagesHref = (q) => href([q.type === 'stream' ? 'stream' : 'messages', q.vhost, q.name]);
 /** @param {string} vhost @param {string} name '' is the default exchange */
-export const exchangeHref = (vhost, name, query) => href(['exchanges', vhost, name || 'amq.default'], query);
+export const exchangeHref = (vhost, name, query = {}) => href(['exchanges', vhost, name || 'amq.default'], query);
 /** @param {string} name */
 export const connectionHref = (name) => href(['connections', name]);
 /** @param {string} name */

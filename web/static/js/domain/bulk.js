@@ -47,7 +47,7 @@ function remove(q) {
   return { effect: `Discards ${listed(q, deleted)}.${cancels}`, request: ['DELETE', atMost(loses)], loses };
 }
 
-/** @type {{verb: string, past: string, text: string, danger?: boolean, plan: (queue: object) => Step}[]} */
+/** @type {{verb: string, past: string, text: string, danger?: boolean, plan: (queue: Record<string, any>) => Step}[]} */
 export const bulkActions = [
   {
     verb: 'Pause', past: 'paused', text: 'Consumers get nothing, while publishing, expiry and limits go on.',

@@ -20,7 +20,7 @@ export const reasonText = (reason) => (Object.hasOwn(reasons, reason) ? reasons[
 
 /**
  * A message's dead-letter events, oldest first; empty if it was never dead-lettered.
- * @param {object} headers of the message; x-redriven holds what x-death said before a redrive
+ * @param {Record<string, any>} headers of the message; x-redriven holds what x-death said before a redrive
  * @param {'x-death'|'x-redriven'} [name]
  * @returns {Death[]}
  */

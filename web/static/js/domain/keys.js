@@ -292,7 +292,7 @@ function known(row, name) {
 
 /**
  * The arguments that have an effect on a queue type, or on an exchange.
- * @param {object[]} table the response of GET policy-keys @param {'classic'|'quorum'|'stream'|'exchange'} kind
+ * @param {Record<string, any>[]} table the response of GET policy-keys @param {'classic'|'quorum'|'stream'|'exchange'} kind
  * @returns {Known[]}
  */
 export const argumentsFor = (table, kind) => table
@@ -301,7 +301,7 @@ export const argumentsFor = (table, kind) => table
 
 /**
  * The keys allowed in a policy or operator policy.
- * @param {object[]} table the response of GET policy-keys @param {boolean} operator
+ * @param {Record<string, any>[]} table the response of GET policy-keys @param {boolean} operator
  * @returns {Known[]}
  */
 export const policyKeys = (table, operator) => table

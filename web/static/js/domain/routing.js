@@ -29,7 +29,7 @@ function withoutMatch(step) {
   return `${step.exchange}: no binding matches${step.type === 'headers' ? ' the headers' : ''}`;
 }
 
-/** @param {{steps: object[]}} answer of the broker's preview @returns {Path} */
+/** @param {{steps: Record<string, any>[]}} answer of the broker's preview @returns {Path} */
 export function pathOf(answer) {
   /** @type {Path} */
   const path = { exchanges: new Set(), queues: new Set(), reasons: new Map(), steps: [], random: answer.steps.some((s) => s.random) };

@@ -37,5 +37,5 @@ export function allowed(tags) {
   return sentences.filter(Boolean).join(' ');
 }
 
-/** A short summary of a user's limits. @param {object} user */
+/** A short summary of a user's limits. @param {Record<string, any>} user */
 export const limitsOf = ({ limits }) => Object.entries(Array.isArray(limits) ? {} : limits || {}).map(([k, v]) => `${k} ${v}`).join(', ');

@@ -9,7 +9,7 @@ import { plural } from '../core/format.js';
 /** @param {Zone} zone */
 export const zoneTitle = (zone) => (zone.name ? `Zone ${zone.name}` : 'No zone');
 
-/** Says in which zones a policy puts a queue's replicas; '' without mirroring or zones. @param {object} definition @param {object[]} nodes */
+/** Says in which zones a policy puts a queue's replicas; '' without mirroring or zones. @param {Record<string, any>} definition @param {Record<string, any>[]} nodes */
 export function policyZones({ 'ha-mode': mode, 'ha-params': params }, nodes) {
   const named = (n) => mode !== 'nodes' || (Array.isArray(params) && params.includes(n.name));
   const zones = [...new Set(nodes.filter((n) => !n.witness && !n.leaving && named(n)).map((n) => n.zone || 'no zone'))].sort();

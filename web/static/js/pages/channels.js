@@ -13,7 +13,7 @@ const speed = (key, label, on) => ({
   id: key, label, on, num: true, group: 'Message rates', sort: `message_stats.${key}_details.rate`, cell: (c) => rate(rateOf(c.message_stats, key)),
 });
 
-/** Formats a channel's prefetch limits. @param {object} c a channel */
+/** Formats a channel's prefetch limits. @param {Record<string, any>} c a channel */
 export function prefetch({ prefetch_count: own, global_prefetch_count: all }) {
   return [own && count(own), all && `${count(all)} (global)`].filter(Boolean).join(', ') || 'unlimited';
 }
@@ -30,7 +30,7 @@ const Name = ({ channel: { name, number, user_provided_name: client } }) => html
   ${client && html`<span class="sub name" title=${name}>${name}</span>`}`;
 
 /** Columns of a list of channels. @param {boolean} several whether there is more than one virtual host */
-export const channelColumns = (several, clustered) => [
+export const channelColumns = (several, clustered = false) => [
   { id: 'name', label: 'Channel', fixed: true, sort: 'name', cell: (c) => html`<${Name} channel=${c} />` },
   { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
   { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => c.user },

@@ -10,7 +10,7 @@ import { useScope } from '../ui/shell.js';
 
 const client = (c) => [c.client_properties?.product, c.client_properties?.version].filter(Boolean).join(' ');
 
-/** The client-provided name of a connection, if any. @param {object} c */
+/** The client-provided name of a connection, if any. @param {Record<string, any>} c */
 export const nameOf = (c) => c.user_provided_name || c.client_properties?.connection_name || c.client_properties?.client_id || c.container_id;
 
 const Name = ({ connection: c }) => html`

@@ -11,7 +11,7 @@ const remedies = {
   not_mirrored: { label: 'Mirror', isAllowed: () => may.makePolicies(), run: offerMirroring },
 };
 
-/** @param {{finding: object}} props */
+/** @param {{finding: Record<string, any>}} props */
 export function Remedy({ finding }) {
   const remedy = remedies[finding.kind];
   const run = useOneAtATime(() => remedy.run(finding));

@@ -44,7 +44,7 @@ async function saveShovel(change, save, verb) {
 
 /**
  * Holds what both forms share: the virtual host, the name and the connection's options.
- * @param {string} component @param {(value: object) => object} valuesOf returns the other fields for a parameter's value
+ * @param {string} component @param {(value: Record<string, any>) => Record<string, any>} valuesOf returns the other fields for a parameter's value
  * @param {RegExp} shown matches the keys that those fields stand for; an existing parameter keeps all others
  */
 function useParameter(component, valuesOf, shown) {

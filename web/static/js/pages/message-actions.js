@@ -12,7 +12,7 @@ const perRequest = 1000;
 
 /** @typedef {{vhost: string, queue: string, changed: () => void}} Target changed runs after an action */
 
-/** @param {Target} target @param {string} action @param {object[]} messages @param {string} said */
+/** @param {Target} target @param {string} action @param {Record<string, any>[]} messages @param {string} said */
 async function act({ vhost, queue, changed }, action, messages, said) {
   let done = 0;
   for (let i = 0; i < messages.length; i += perRequest) {
@@ -30,7 +30,7 @@ const deletable = (m) => m.state !== 'unacknowledged';
 
 /**
  * Asks, and deletes those of the messages that can be deleted now.
- * @param {Target} target @param {object[]} chosen
+ * @param {Target} target @param {Record<string, any>[]} chosen
  */
 export const deleteMessages = (target, chosen) => attempt(async () => {
   const present = await readAgain(at('queues', target.vhost, target.queue, 'browse'), chosen);
@@ -53,7 +53,7 @@ export const deleteMessages = (target, chosen) => attempt(async () => {
   }));
 });
 
-/** @param {Target} target @param {object} m */
+/** @param {Target} target @param {Record<string, any>} m */
 const rollBack = (target, m) => confirm({
   title: 'Roll this message back?', action: 'Roll back message', text: 'A later commit by the application is refused.',
   lost: ['the prepared message'], run: () => act(target, 'rollback', [m], 'rolled back'),
@@ -73,7 +73,7 @@ async function editCopy({ vhost, queue }, m) {
   await ask(CopyDialog, { vhost, queue, message });
 }
 
-/** The buttons of one message. @param {{target: Target, message: object}} props */
+/** The buttons of one message. @param {{target: Target, message: Record<string, any>}} props */
 export function MessageActions({ target, message: m }) {
   const copy = useOneAtATime(() => attempt(() => editCopy(target, m)));
   const remove = useOneAtATime(() => deleteMessages(target, [m]));

@@ -16,7 +16,7 @@ const idle = { report: null, running: false, error: null };
 
 /**
  * @typedef {object} Counts
- * @property {?object} report the node's latest report
+ * @property {?Record<string, any>} report the node's latest report
  * @property {boolean} running
  * @property {?(Error & {status?: number, reason?: string})} error
  * @property {() => void} start counts, however long the queue is
@@ -26,8 +26,8 @@ const idle = { report: null, running: false, error: null };
 
 /**
  * Counts the matches whenever the conditions change. Leaving the page cancels the count.
- * @param {?object} queue as the API shows it, once it is loaded
- * @param {object} params the conditions and the state
+ * @param {?Record<string, any>} queue as the API shows it, once it is loaded
+ * @param {Record<string, any>} params the conditions and the state
  * @param {string} [header] the name of a header to count by
  * @returns {Counts}
  */

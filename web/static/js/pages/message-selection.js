@@ -75,8 +75,8 @@ function useTask() {
 }
 
 /**
- * @param {{vhost: string, queue: string, filter: Record<string,*>, state?: string, matches?: number, shown: object[],
- *   checked: object[], checkAll: (on: boolean) => void, target: false|import('./message-actions.js').Target}} props
+ * @param {{vhost: string, queue: string, filter: Record<string,*>, state?: string, matches?: number, shown: Record<string, any>[],
+ *   checked: Record<string, any>[], checkAll: (on: boolean) => void, target: false|import('./message-actions.js').Target}} props
  * matches is undefined unless the count is complete; target is false for a user who may only look
  */
 export function Selection({ vhost, queue, filter, state, matches, shown, checked, checkAll, target }) {

@@ -106,7 +106,7 @@ const Rebalance = ({ done }) => html`
 /** The button that rebalances all queues. */
 export const RebalanceButton = () => !useNoMajority() && html`<button type="button" class="btn" onClick=${() => ask(Rebalance)}>Rebalance</button>`;
 
-/** The actions that a node's state allows. @param {{node: object, small?: boolean}} props node from GET /cluster */
+/** The actions that a node's state allows. @param {{node: Record<string, any>, small?: boolean}} props node from GET /cluster */
 export function NodeActions({ node: n, small }) {
   if (useNoMajority()) return null; // every action changes the cluster's definitions
   const open = (dialog) => () => ask(dialog, { node: n.name });

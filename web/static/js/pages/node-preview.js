@@ -39,7 +39,7 @@ const columns = [
   { id: 'replicas', label: 'Replicas', num: true, cell: change('replicas') },
 ];
 
-/** @param {{preview: object, harmless: string}} props harmless is shown if nothing is lost or interrupted */
+/** @param {{preview: Record<string, any>, harmless: string}} props harmless is shown if nothing is lost or interrupted */
 export function Preview({ preview: p, harmless }) {
   const present = effects.filter(([effect]) => p.counts[effect] > 0);
   const safe = !p.loses_majority && !p.holds_alone?.length && present.every(([, tone]) => tone !== 'bad');

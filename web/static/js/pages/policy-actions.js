@@ -9,14 +9,14 @@ import { previewOf, confirmChange } from '../ui/change-preview.js';
 
 /**
  * The change that sets a policy.
- * @param {string} path policies or operator-policies @param {object} policy
+ * @param {string} path policies or operator-policies @param {Record<string, any>} policy
  * @returns {import('../ui/change-preview.js').Change}
  */
 export const settingOf = (path, { vhost, name, pattern, definition, priority, 'apply-to': applyTo }) => ({
   path: at(path, vhost, name), body: { pattern, definition, priority, 'apply-to': applyTo },
 });
 
-/** Puts one of a preview's totals into words, as in “2 queues and 1 exchange”, or returns '' for none. @param {object} preview @param {string} what */
+/** Puts one of a preview's totals into words, as in “2 queues and 1 exchange”, or returns '' for none. @param {Record<string, any>} preview @param {string} what */
 export const objectsText = ({ queues, exchanges }, what) => [
   queues[what] && plural(queues[what], 'queue'), exchanges[what] && plural(exchanges[what], 'exchange'),
 ].filter(Boolean).join(' and ');
@@ -28,16 +28,16 @@ function reachText(preview) {
   return `${governed ? `It applies to ${governed}, but not` : 'It does not apply'} to ${passed} that it matches.`;
 }
 
-/** Whether a fix changes another policy, and so does not take the place of the one that was previewed. @param {object} fix */
+/** Whether a fix changes another policy, and so does not take the place of the one that was previewed. @param {Record<string, any>} fix */
 export const changesAnother = (fix) => fix.kind === 'add_mirroring';
 
-/** What a fix makes of the policy that was previewed. @param {object} fix @param {object} draft */
+/** What a fix makes of the policy that was previewed. @param {Record<string, any>} fix @param {Record<string, any>} draft */
 export const draftAfter = (fix, draft) => (changesAnother(fix) ? { ...draft, priority: fix.priority ?? draft.priority } : fix.policy);
 
 /**
  * Saves a policy. If that costs replicas or messages it asks first, and the user may choose a fix instead.
- * @param {string} path policies or operator-policies @param {object} policy
- * @param {{adopt?: (fixed: object) => void, store?: (change: import('../ui/change-preview.js').Change) => Promise<*>}} [form]
+ * @param {string} path policies or operator-policies @param {Record<string, any>} policy
+ * @param {{adopt?: (fixed: Record<string, any>) => void, store?: (change: import('../ui/change-preview.js').Change) => Promise<*>}} [form]
  * adopt learns of each fix that is chosen; store sends the change with the version that the form shows
  * @returns {Promise<boolean>} whether it was saved
  */
@@ -65,7 +65,7 @@ export async function savePolicy(path, policy, form = {}) {
   return true;
 }
 
-/** Asks whether to delete a policy, and deletes it. @param {{path: string, one: string}} sort @param {object} p */
+/** Asks whether to delete a policy, and deletes it. @param {{path: string, one: string}} sort @param {Record<string, any>} p */
 export const deletePolicy = (sort, p) => attempt(async () => {
   const path = at(sort.path, p.vhost, p.name);
   const change = { path: `${path}/deletion` };

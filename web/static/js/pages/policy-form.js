@@ -65,7 +65,7 @@ function tryDefinition(f, rows) {
 }
 
 /**
- * @param {{policy: object|null, operator: boolean, all: object[], vhosts: string[], vhost: string}} props
+ * @param {{policy: Record<string, any>|null, operator: boolean, all: Record<string, any>[], vhosts: string[], vhost: string}} props
  * policy is the one being edited; all lists every existing policy
  */
 export function PolicyForm({ policy, operator, all, vhosts, vhost }) {

@@ -37,7 +37,7 @@ function usePreview(path, draft, version) {
 }
 
 /**
- * @param {{path: string, draft: object, all: object[], adopt: (policy: object) => void}} props
+ * @param {{path: string, draft: Record<string, any>, all: Record<string, any>[], adopt: (policy: Record<string, any>) => void}} props
  * all lists the existing policies, so that the preview follows their changes; adopt puts a fixed policy into the form
  */
 export function PolicyPreview({ path, draft, all, adopt }) {

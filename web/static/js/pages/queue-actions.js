@@ -93,7 +93,7 @@ const items = (q) => [
   { label: 'Delete queue', danger: true, run: () => withFreshCount(q, remove) },
 ].filter(Boolean);
 
-/** The buttons in the header of a queue's page. @param {{queue: object}} props */
+/** The buttons in the header of a queue's page. @param {{queue: {vhost: string, name: string} & Record<string, any>}} props */
 export const QueueActions = ({ queue: q }) => html`
   ${q.state === 'paused' && html`<button type="button" class="btn primary" onClick=${() => pause(q, false)}>Resume</button>`}
   <button type="button" class="btn" onClick=${showPublish}>Publish</button><${Menu} label="More actions" items=${items(q)} />`;

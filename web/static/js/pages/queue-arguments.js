@@ -11,7 +11,7 @@ import { Loaded, Loading, Note } from '../ui/parts.js';
 import { previewOf, confirmChange } from '../ui/change-preview.js';
 import { useKeyTable } from '../ui/choices.js';
 
-/** @param {{queue: object, done: Function}} props */
+/** @param {{queue: Record<string, any>, done: Function}} props */
 export function ChangeArguments({ queue, done }) {
   const table = useKeyTable();
   const poll = usePoll(`${at('queues', queue.vhost, queue.name)}?version=true&columns=vhost,name,arguments,version`);

@@ -15,7 +15,7 @@ const originOf = (c) => c.name || `${c.user} ${c.peer_host ? `at ${c.peer_host}`
 const nameOf = (c) => c.user_provided_name || originOf(c);
 const link = (c) => (c.name ? html`<a href=${connectionHref(c.name)}>${nameOf(c)}</a>` : html`<b>${nameOf(c)}</b>`);
 
-/** The clients that have published to a queue, the fastest first. @param {object} q */
+/** The clients that have published to a queue, the fastest first. @param {Record<string, any>} q */
 export const publishersOf = (q) => [...(q.connections || []).filter((c) => c.publishes), ...(q.closed_publishers || [])]
   .sort((a, b) => b.publish_rate - a.publish_rate);
 
@@ -49,13 +49,13 @@ const suspects = {
   slowest: (q) => !q.hidden_clients && listed('Slowest:', slowestFirst(holdersOf(q)).slice(0, q.slow_consumers || 1), (c) => rate(c.consume_rate)),
 };
 
-/** Links to the connections behind a finding. @param {{queue: object, finding: object}} props */
+/** Links to the connections behind a finding. @param {{queue: Record<string, any>, finding: Record<string, any>}} props */
 export function Culprits({ queue, finding }) {
   const words = finding.clients && (suspects[finding.clients]?.(queue) || hidden(queue));
   return words && html`<span class="culprits">${words}</span>`;
 }
 
-/** The clients that hold messages but are no consumers. @param {{queue: object}} props */
+/** The clients that hold messages but are no consumers. @param {{queue: Record<string, any>}} props */
 export const Getters = ({ queue }) => gettersOf(queue).length > 0 && html`
   <p class="pad culprits break">${listed('Taken with basic.get and held by', gettersOf(queue), held)}</p>`;
 
@@ -76,7 +76,7 @@ const noPublishers = html`<${Empty} icon="connections" title="No publishers">No 
 export const UnknownClients = ({ what }) => html`
   <${Empty} icon="connections" title=${`The ${what} are unknown`}>The queue’s leader cannot be reached.<//>`;
 
-/** @param {{queue: object}} props */
+/** @param {{queue: Record<string, any>}} props */
 export function Publishers({ queue }) {
   const rows = publishersOf(queue);
   const none = isUnreported(queue) ? html`<${UnknownClients} what="publishers" />` : noPublishers;

@@ -19,7 +19,10 @@ export const offerMirroring = (q) => attempt(async () => {
   await ask(MirrorDialog, { queue: q, first: await proposalFor(q) });
 });
 
-/** Says that a classic queue has no replicas, and offers to add them if there are nodes for them. @param {{queue: object}} props */
+/**
+ * Says that a classic queue has no replicas, and offers to add them if there are nodes for them.
+ * @param {{queue: {vhost: string, name: string} & Record<string, any>}} props
+ */
 export function NotMirrored({ queue: q }) {
   const { clustered } = useScope();
   const members = useFindings().cluster.data?.nodes.length ?? 0; // unlike clustered, this counts the nodes that are down

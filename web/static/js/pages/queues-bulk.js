@@ -68,7 +68,7 @@ function Loss({ steps }) {
 
 /**
  * Closing the dialog stops the action after the requests that are under way.
- * @param {{action: object, queues: {vhost: string, name: string}[], several: boolean, settled: (queue: object) => void, done: Function}} props
+ * @param {{action: Record<string, any>, queues: {vhost: string, name: string}[], several: boolean, settled: (queue: Record<string, any>) => void, done: Function}} props
  * settled gets each queue for which the action has succeeded
  */
 export function BulkDialog({ action, queues, several, settled, done }) {

@@ -50,7 +50,7 @@ const List = ({ id, title, columns, rows }) => html`
       empty=${html`<${Empty} icon="channels" title=${`No ${title.toLowerCase()}`} />`} />
   <//>`;
 
-/** @param {{connection: object}} props */
+/** @param {{connection: Record<string, any>}} props */
 export function Sessions({ connection: c }) {
   const poll = usePoll(at('connections', c.name, 'sessions'));
   return html`

@@ -32,7 +32,7 @@ function List({ connection: c, path, title, columns }) {
     <//>`;
 }
 
-/** @param {{connection: object}} props */
+/** @param {{connection: Record<string, any>}} props */
 export const StreamClients = ({ connection }) => html`
   <${List} connection=${connection} path="publishers" title="Publishers" columns=${publishers} />
   <${List} connection=${connection} path="consumers" title="Subscriptions" columns=${subscriptions} />`;

@@ -57,7 +57,7 @@ const columns = (path) => [
 
 const noNames = html`<${Empty} icon="user" title="No names">No consumer has stored an offset, and no named producer has published.<//>`;
 
-/** The paged list. @param {{queue: object}} props */
+/** The paged list. @param {{queue: Record<string, any>}} props */
 export function Names({ queue: q }) {
   const path = at('stream', q.vhost, q.name, 'names');
   const tools = may.operate() && html`<button type="button" class="btn small" onClick=${() => ask(RemoveMany, { path })}>Delete several</button>`;

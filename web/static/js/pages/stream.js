@@ -20,13 +20,13 @@ export const trackingPath = (vhost, name) => `${at('stream', vhost, name, 'track
 /** A lag in seconds as a duration. @param {number} seconds */
 export const behind = (seconds) => (seconds >= 1 ? duration(seconds * 1000) : `${Number(seconds || 0).toFixed(seconds ? 1 : 0)} s`);
 
-/** A stream's key figures, before the tiles that all queues have. @param {{queue: object}} props */
+/** A stream's key figures, before the tiles that all queues have. @param {{queue: Record<string, any>}} props */
 export const StreamNumbers = ({ queue: q }) => html`
   <${Kpi} label=${q.last_known ? 'messages kept, last known' : 'messages kept'} value=${count((q.last_known || q).messages)}
     details=${(q.last_known || q).messages_details} colour=${1} />
   <${Tile} label="on disk" value=${bytes(q.message_bytes)} more=${!isDown(q) && q.segments !== undefined && plural(q.segments, 'segment')} />`;
 
-/** What a stream holds. @param {{queue: object}} props */
+/** What a stream holds. @param {{queue: Record<string, any>}} props */
 export const Extent = ({ queue: q }) => html`
   <${Card} title="Messages">
     <${Facts} items=${[
@@ -77,7 +77,7 @@ const groupColumns = (q) => [
 const noGroups = html`
   <${Empty} icon="user" title="No groups">A consumer with the argument x-stream-group, or one that stores its offset, appears here with its lag.<//>`;
 
-/** A stream's groups and named producers. @param {{queue: object}} props */
+/** A stream's groups and named producers. @param {{queue: Record<string, any>}} props */
 export function Groups({ queue: q }) {
   const path = trackingPath(q.vhost, q.name);
   const poll = usePoll(isDown(q) ? null : `${path}&history=true`);

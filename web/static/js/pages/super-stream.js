@@ -38,7 +38,7 @@ const remove = (path) => confirmLoss(path, (s) => withBin({ vhost: s.vhost }, s.
   said: `Super stream “${s.name}” deleted`, next: () => go(href(['exchanges'])),
 }));
 
-/** @param {{exchange: object}} props */
+/** @param {{exchange: Record<string, any>}} props */
 export function Partitions({ exchange: x }) {
   const path = at('stream', 'super-streams', x.vhost, x.name);
   const poll = usePoll(path);

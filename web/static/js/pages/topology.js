@@ -15,7 +15,7 @@ import { layout, sizes, narrowSizes } from './topology-layout.js';
 const lead = 'How messages are routed: exchanges on the left, queues on the right. Type a routing key to see where it goes, and why.';
 const maxWords = 12; // steps and names listed in a result
 
-/** @param {{query: object}} props */
+/** @param {{query: Record<string, any>}} props */
 export function Topology({ query: q }) {
   const { vhosts, vhost: scope } = useScope();
   const vhost = q.vhost || scope || (vhosts.includes('/') ? '/' : vhosts[0]) || '';

@@ -41,12 +41,13 @@ const participles = { redrive: 'redriven', move: 'moved', copy: 'copied' };
 const typing = 350; // ms after the last keystroke before the preview is requested
 const named = 5; // destinations that the dialog lists
 
+/** @param {Record<string, any>} transfer */
 const withoutDestination = ({ destination: _, ...request }) => request;
 
 /**
  * Returns the broker's preview of a transfer, or neither data nor an error while the preview is being made.
  * @param {string} path of the preview
- * @param {object} request the transfer
+ * @param {Record<string, any>} request the transfer
  * @param {boolean} complete false while the form has no destination; the messages are then only counted
  */
 function usePreview(path, request, complete) {
@@ -75,7 +76,7 @@ function usePreview(path, request, complete) {
 
 /**
  * Shows how many messages a transfer takes, where they go, and what could drop them there.
- * @param {{action: string, preview: {data: ?object, error: ?Error}}} props
+ * @param {{action: string, preview: {data: ?Record<string, any>, error: ?Error}}} props
  */
 function Outcome({ action, preview: { data, error } }) {
   const least = data?.unexamined > 0 ? 'At least ' : '';

@@ -12,7 +12,7 @@ const exactTypes = [...types, ['json', 'JSON']];
 const plainTypes = { number: 'number', ms: 'number', bytes: 'number', boolean: 'boolean', list: 'list' };
 const typeOf = (known) => plainTypes[known?.type] || 'string';
 
-/** Converts rows to an object for the API. Throws a readable error if a value does not match its type. @param {object[]} rows */
+/** Converts rows to an object for the API. Throws a readable error if a value does not match its type. @param {Record<string, any>[]} rows */
 export function toObject(rows) {
   const out = {};
   for (const { name, value, type, original } of rows) {
@@ -55,7 +55,7 @@ export const toRows = (values) => Object.entries(values || {}).map(([name, value
 }));
 
 /**
- * @param {{label: string, rows: object[], set: Function, offers?: import('../domain/keys.js').Known[], exact?: boolean}} props
+ * @param {{label: string, rows: Record<string, any>[], set: Function, offers?: import('../domain/keys.js').Known[], exact?: boolean}} props
  * exact adds the type JSON, for a message's values in the exact form
  */
 export function ArgumentsEditor({ label, rows, set, offers = [], exact }) {

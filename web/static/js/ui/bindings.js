@@ -59,7 +59,7 @@ const columns = (show, unmatched) => [
 
 const unbound = html`<${Empty} icon="exchanges" title="No bindings">It gets only messages that are addressed to it by name.<//>`;
 
-/** @param {{rows: object[], show: 'from'|'to', empty?: *, unmatched?: string[]}} props unmatched has keys to mark */
+/** @param {{rows: Record<string, any>[], show: 'from'|'to', empty?: *, unmatched?: string[]}} props unmatched has keys to mark */
 export const Bindings = ({ rows, show, empty = unbound, unmatched = [] }) => html`
   <${SmallTable} label=${show === 'from' ? 'Bindings to this' : 'Bindings from this'} rows=${rows}
     columns=${columns(show, new Set(unmatched))}

@@ -19,7 +19,7 @@ const columns = [
   ...Object.entries(kinds).map(([k, label]) => ({ id: k, label, num: true, cell: (r) => rate(rateOf(r.stats, k)) })),
 ];
 
-/** @param {{id: string, parts: [string, object[]|undefined][]}} props empty parts are hidden */
+/** @param {{id: string, parts: [string, Record<string, any>[]|undefined][]}} props empty parts are hidden */
 export function Breakdown({ id, parts }) {
   const present = parts.filter(([, rows]) => rows?.length > 0);
   return present.length > 0 && html`

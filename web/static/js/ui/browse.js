@@ -33,7 +33,7 @@ export const allMatches = async function* (path, params, signal) {
 
 /**
  * Reads messages again, and returns those that are still in their queue.
- * @param {string} path the browse endpoint @param {object[]} messages @param {object} [params]
+ * @param {string} path the browse endpoint @param {Record<string, any>[]} messages @param {Record<string, any>} [params]
  */
 export async function readAgain(path, messages, params) {
   const found = [];
@@ -42,8 +42,8 @@ export async function readAgain(path, messages, params) {
 }
 
 /**
- * @param {string} path the browse endpoint @param {object} params its conditions and order
- * @returns {{messages: object[], cursor: string|null, examined: number, total: number|undefined, running: boolean, error: Error|null,
+ * @param {string} path the browse endpoint @param {Record<string, any>} params its conditions and order
+ * @returns {{messages: Record<string, any>[], cursor: string|null, examined: number, total: number|undefined, running: boolean, error: Error|null,
  *   more: () => void, stop: () => void, again: () => void}}
  * cursor is null at the end; more continues the search, and again restarts it
  */

@@ -18,15 +18,15 @@ import { confirm, say } from './dialog.js';
 
 const pageSize = 5;
 
-/** Asks the broker what a change would do. @param {Change} change @param {object} [params] @param {AbortSignal} [signal] */
+/** Asks the broker what a change would do. @param {Change} change @param {Record<string, any>} [params] @param {AbortSignal} [signal] */
 export const previewOf = (change, params, signal) => post(`/preview${change.path}${query({ page_size: pageSize, ...params })}`, change.body, { signal });
 
 /**
  * Asks whether to make a change, and makes it. The dialog shows the preview's warnings, and offers its fixes.
  * It asks again if the change would drop many more messages at the click.
- * @param {Change} change @param {object} preview
+ * @param {Change} change @param {Record<string, any>} preview
  * @param {Parameters<typeof confirm>[0] & {removes?: import('./bin.js').Scope}} question removes is for a deletion that takes messages
- * @returns {Promise<{done: boolean, fix?: object}>} fix is the one that was chosen instead of the change
+ * @returns {Promise<{done: boolean, fix?: Record<string, any>}>} fix is the one that was chosen instead of the change
  */
 export async function confirmChange(change, preview, question) {
   let fix;
@@ -72,11 +72,14 @@ function noteTitle(n) {
   }
 }
 
-/** Says why a policy will not apply, or what an import leaves unchanged. @param {{notes: object[]}} props */
+/** Says why a policy will not apply, or what an import leaves unchanged. @param {{notes: Record<string, any>[]}} props */
 export const Notes = ({ notes }) => notes.map((n) => html`
   <${Note} key=${n.text} tone=${n.reason === 'same_settings' ? 'ok' : 'warn'} title=${noteTitle(n)}>${n.text}<//>`);
 
-/** The broker's ways out, each with its button. The best comes first. @param {{fixes: object[], choose: (fix: object) => void, disabled?: boolean}} props */
+/**
+ * The broker's ways out, each with its button. The best comes first.
+ * @param {{fixes: Record<string, any>[], choose: (fix: Record<string, any>) => void, disabled?: boolean}} props
+ */
 export const Fixes = ({ fixes, choose, disabled }) => fixes.map((fix) => html`
   <div class="fix" key=${fix.action}>
     <p>${fix.text}</p>
@@ -87,7 +90,7 @@ export const Fixes = ({ fixes, choose, disabled }) => fixes.map((fix) => html`
 /**
  * The queues and exchanges that a change affects, a page at a time. Those that lose something come first.
  * The pager has no field for a number, as that of tables has, because Enter in it would confirm the dialog.
- * @param {{change: Change, first?: object}} props first is the first page, if the caller has it
+ * @param {{change: Change, first?: Record<string, any>}} props first is the first page, if the caller has it
  */
 export function Objects({ change, first }) {
   const [page, setPage] = useState(1);

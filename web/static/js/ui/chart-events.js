@@ -25,7 +25,7 @@ const filters = {
  * The events of a page's object in a period.
  * @param {string} kind of the page @param {string[]} segments of its address
  * @param {import('./period.js').Period} period
- * @returns {{list: TimelineEvent[], filter?: object, partial: boolean}} list has the newest first
+ * @returns {{list: TimelineEvent[], filter?: Record<string, any>, partial: boolean}} list has the newest first
  */
 export function useEvents(kind, segments, { age, step, until }) {
   const filter = filters[kind]?.(segments);
@@ -68,7 +68,7 @@ export function eventMarks(events, token) {
 
 /**
  * The marks of one chart in words, for the keyboard and for touch screens.
- * @param {{events: TimelineEvent[], range: object, from: number}} props from is the chart's beginning in Unix ms
+ * @param {{events: TimelineEvent[], range: Record<string, any>, from: number}} props from is the chart's beginning in Unix ms
  */
 export function EventList({ events, range, from }) {
   const { filter, partial } = range.events;

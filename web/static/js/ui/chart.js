@@ -13,7 +13,7 @@ import uPlot from '../../vendor/uplot.js';
 /**
  * @typedef {object} Series
  * @property {string} label
- * @property {object|undefined} details the API's KEY_details object, with samples
+ * @property {Record<string, any>|undefined} details the API's KEY_details object, with samples
  * @property {number|null} [now] the newest value; null if it is not known
  * @property {number} [colour] its place in the palette, from 1
  * @property {boolean} [low] the peaks are the lowest values, as for free disk space
@@ -26,7 +26,7 @@ import uPlot from '../../vendor/uplot.js';
  * Converts samples (newest first) to a map from time in seconds to value, oldest first. The value is null
  * where it is not known. A new leader counts from zero, so a rate across a gap or a change of leader is not known either.
  * Where the node knows the peak of a sample's step, the value is that peak.
- * @param {{details?: object, rates?: boolean}} series rates: the change per second instead of the samples
+ * @param {{details?: Record<string, any>, rates?: boolean}} series rates: the change per second instead of the samples
  * @param {LeaderChange[]} [changes]
  * @returns {Map<number, number|null>}
  */

@@ -13,7 +13,7 @@ const churn = [
   ['Queue operations', [['queue_declared', 'Declared'], ['queue_created', 'Created'], ['queue_deleted', 'Deleted']]],
 ];
 
-/** @param {{rates: object}} props the API's churn_rates; nodes have the same keys */
+/** @param {{rates: Record<string, any>}} props the API's churn_rates; nodes have the same keys */
 export function Churn({ rates }) {
   if (!may.monitor()) return null; // the broker counts churn over all virtual hosts, and sends zeros to other users
   return html`

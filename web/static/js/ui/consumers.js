@@ -47,7 +47,7 @@ const emptyHints = {
   channel: 'This channel has no consumers.',
 };
 
-/** @param {{rows: object[], of: 'queue'|'channel', connections?: object[]}} props connections are those of the queue */
+/** @param {{rows: Record<string, any>[], of: 'queue'|'channel', connections?: Record<string, any>[]}} props connections are those of the queue */
 export const Consumers = ({ rows, of, connections = [] }) => html`
   <${SmallTable} label="Consumers" columns=${columns(of, new Map(connections.map((c) => [c.name, c.user_provided_name])))} rows=${slowestFirst(rows)} stacks
     keyOf=${(c) => `${c.channel_details?.name || c.channel_details?.connection_name} ${c.consumer_tag} ${c.queue?.name}`}

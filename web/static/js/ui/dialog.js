@@ -89,7 +89,7 @@ export function useOneAtATime(action) {
 /**
  * Shows a dialog and resolves with its result.
  * @param {Function} component gets its props and done(result)
- * @param {object} [props]
+ * @param {Record<string, any>} [props]
  */
 export function ask(component, props = {}) {
   return new Promise((resolve) => {

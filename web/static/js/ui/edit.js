@@ -11,7 +11,7 @@ import { Note } from './parts.js';
  * @typedef {object} Edit
  * @property {*} values of the fields
  * @property {(name: string) => (value: *) => void} on returns a field's setter
- * @property {(values: object) => void} set changes several fields
+ * @property {(values: Record<string, any>) => void} set changes several fields
  * @property {*} base the object that the form has started from, if it existed
  * @property {*} present the object as it is now, if it exists
  * @property {boolean} outdated the object has changed since the person began to edit
@@ -24,7 +24,7 @@ import { Note } from './parts.js';
  * take that object's values.
  * @param {*} identity says which object is meant, and is undefined while the objects are loading
  * @param {*} present the object with its version, from a request with version=true; undefined if it does not exist
- * @param {(object: *) => object} valuesOf returns the values of the fields for an object, or for undefined
+ * @param {(object: *) => Record<string, any>} valuesOf returns the values of the fields for an object, or for undefined
  * @returns {Edit}
  */
 export function useEdit(identity, present, valuesOf) {

@@ -14,7 +14,7 @@ const text = (v) => (typeof v === 'object' ? JSON.stringify(v) : String(v));
 
 /**
  * Short badges, each with its meaning as a tooltip.
- * @param {{object: object, policy?: boolean}} props
+ * @param {{object: Record<string, any>, policy?: boolean}} props
  */
 export function Features({ object, policy = true }) {
   const args = Object.entries(object.arguments || {}).filter(([k]) => k !== 'x-queue-type');
@@ -36,7 +36,7 @@ function PolicyBadge({ vhost, name, operator }) {
   return html`<${Badge} tone=${operator ? 'info' : 'accent'} title=${title} href=${policyHref(vhost, name, operator)}>${name}<//>`;
 }
 
-/** The policies in effect, as links. @param {{object: object}} props */
+/** The policies in effect, as links. @param {{object: Record<string, any>}} props */
 export const PolicyBadges = ({ object }) => html`
   ${object.policy && html`<${PolicyBadge} vhost=${object.vhost} name=${object.policy} />`}
   ${object.operator_policy && html`<${PolicyBadge} vhost=${object.vhost} name=${object.operator_policy} operator />`}`;

@@ -11,33 +11,33 @@ import { useFindings, toneOf } from './findings.js';
 const mostNotes = 10;
 const recent = 12 * 3_600_000; // ms within which a time needs no date
 
-/** Whether every page shows a finding. @param {object} f */
+/** Whether every page shows a finding. @param {Record<string, any>} f */
 export const isBanner = (f) => ['closed', 'memory_alarm', 'disk_alarm', 'no_majority', 'node_down'].includes(f.kind);
 
 const pages = { vhost: 'usage', user: 'usage', disk: 'usage', limit: 'limits', link: 'links', node: 'cluster', cluster: 'cluster' };
 
-/** The page that says more about a finding, unless that is about one queue, exchange or client. @param {object} f */
+/** The page that says more about a finding, unless that is about one queue, exchange or client. @param {Record<string, any>} f */
 export const pageOf = (f) => pages[f.subject];
 
-/** A link to that page, unless it is open. @param {{finding: object}} props */
+/** A link to that page, unless it is open. @param {{finding: Record<string, any>}} props */
 export function PageLink({ finding }) {
   const page = pageOf(finding);
   const elsewhere = useRoute().key !== page;
   return page && elsewhere && (page !== 'cluster' || may.monitor()) && html`<a class="btn small" href=${href([page])}>See the ${page}</a>`;
 }
 
-/** A link to the manual's section on a finding. @param {{finding: object}} props */
+/** A link to the manual's section on a finding. @param {{finding: Record<string, any>}} props */
 export const HelpLink = ({ finding }) => finding.manual && html`
   <${ManualLink} class="btn quiet small" to=${finding.manual} aria-label=${`Manual: ${finding.heading}`}>Manual<//>`;
 
-/** The other facts that the node has observed. @param {{finding: object}} props */
+/** The other facts that the node has observed. @param {{finding: Record<string, any>}} props */
 export const Related = ({ finding }) => (finding.related || []).map((fact) => html`<span class="related">${fact}</span>`);
 
-/** @param {{finding: object}} props */
+/** @param {{finding: Record<string, any>}} props */
 export const Since = ({ finding: { since } }) => since > 0 && html`
   <span class="since" title=${`First seen by this node ${elapsed(since)} ago`}>since ${Date.now() - since < recent ? clock(since) : time(since)}</span>`;
 
-/** @param {{finding: object, title?: *, children?: *}} props with a title, the summary takes the place of the advice */
+/** @param {{finding: Record<string, any>, title?: *, children?: *}} props with a title, the summary takes the place of the advice */
 export function FindingNote({ finding: f, title, children }) {
   const side = html`<div class="finding-side"><${Since} finding=${f} /><${PageLink} finding=${f} /><${HelpLink} finding=${f} /><${MuteButton} finding=${f} /></div>`;
   return html`
@@ -48,7 +48,7 @@ export function FindingNote({ finding: f, title, children }) {
 
 const notes = (findings) => findings.map((f) => html`<${FindingNote} key=${f.id} finding=${f} />`);
 
-/** The most urgent findings that pass a test, without the banners. @param {{about: (finding: object) => boolean}} props */
+/** The most urgent findings that pass a test, without the banners. @param {{about: (finding: Record<string, any>) => boolean}} props */
 export const FindingNotes = ({ about }) => notes(useFindings().active.filter((f) => !isBanner(f) && about(f)).slice(0, mostNotes));
 
 /**

@@ -11,7 +11,7 @@ const timeout = 15_000; // ms; a node that hangs must not go on looking healthy
 /**
  * @typedef {object} Findings
  * @property {ReturnType<typeof usePoll>} report GET /health/findings; after an error its data is out of date
- * @property {object[]} active the findings that are not muted, most urgent first
+ * @property {Record<string, any>[]} active the findings that are not muted, most urgent first
  * @property {ReturnType<typeof usePoll>} cluster GET /cluster; it has no data for a user who may not monitor
  */
 
@@ -24,10 +24,10 @@ export const useFindings = () => useContext(FindingsContext);
 /** Whether the node has found that its cluster has no majority, so that nothing can be changed. Only a monitoring user is told. */
 export const useNoMajority = () => Boolean(useFindings().cluster.data?.waits_for);
 
-/** @param {object[]} [findings] */
+/** @param {Record<string, any>[]} [findings] */
 export const unmuted = (findings = []) => findings.filter((f) => !f.muted_until);
 
-/** The colour of a finding. @param {object} f */
+/** The colour of a finding. @param {Record<string, any>} f */
 export const toneOf = (f) => ({ critical: 'bad', warning: 'warn' })[f.severity] || 'info';
 
 /** @param {string} vhost '' is all @param {boolean} whole not only a few of each kind @returns {Findings} */

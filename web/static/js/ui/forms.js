@@ -61,7 +61,7 @@ export const Tick = ({ label, value, set, ...rest }) => html`
 
 /**
  * A form's values as state: [values, setter], where setter('name') returns that field's setter.
- * @param {object} initial
+ * @param {Record<string, any>} initial
  */
 export function useForm(initial) {
   const [values, set] = useState(initial);

@@ -33,7 +33,7 @@ function markSaved(messages, saved) {
   else window.removeEventListener('beforeunload', warn);
 }
 
-/** @param {{queue: string, messages: object[], forget: () => void}} props */
+/** @param {{queue: string, messages: Record<string, any>[], forget: () => void}} props */
 function Removed({ queue, messages, forget }) {
   const whole = messages.filter((m) => m.exact);
   const save = () => {

@@ -12,7 +12,7 @@ function matching(keys, text) {
   ])];
 }
 
-/** @param {{keys: import('../domain/keys.js').Known[], add: (key: object) => void}} props */
+/** @param {{keys: import('../domain/keys.js').Known[], add: (key: Record<string, any>) => void}} props */
 export function KeySearch({ keys, add }) {
   const [text, setText] = useState('');
   const [active, setActive] = useState(-1); // the index of an option, or -1 while the list is closed

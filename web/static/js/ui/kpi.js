@@ -3,7 +3,7 @@ import { html } from '../core/dom.js';
 import { points } from './chart.js';
 
 /**
- * @param {{label: string, value: string, details?: object, rates?: boolean, colour: number}} props details and rates are as in a chart's Series
+ * @param {{label: string, value: string, details?: Record<string, any>, rates?: boolean, colour: number}} props details and rates are as in a chart's Series
  */
 export function Kpi({ label, value, details, rates, colour }) {
   return html`

@@ -38,7 +38,7 @@ function useOrder(id, first) {
 /**
  * A list that the API pages.
  * @param {{id: string, noun: string, path: string, columns: import('./table.js').Column[], keyOf: Function, empty: *, tools?: *,
- *   params?: object, filters?: Record<string,string>, below?: *, first?: string, stacks?: boolean}} props
+ *   params?: Record<string, any>, filters?: Record<string,string>, below?: *, first?: string, stacks?: boolean}} props
  * noun is the plural shown to the user; first is the default numeric sort column; tools may be a function of the rows on the page;
  * filters are further parameters of the URL that narrow the list, and below has their controls
  */
@@ -57,7 +57,7 @@ export function ServerList(props) {
 
 /**
  * A list that is fully loaded, and filtered, sorted and paged in the browser.
- * @param {{id: string, noun: string, rows: *[]|undefined, poll: object, columns: import('./table.js').Column[], keyOf: Function,
+ * @param {{id: string, noun: string, rows: *[]|undefined, poll: Record<string, any>, columns: import('./table.js').Column[], keyOf: Function,
  *   textOf: (row: *) => string, empty: *, tools?: *, stacks?: boolean}} props
  */
 export function LocalList(props) {
@@ -69,6 +69,7 @@ export function LocalList(props) {
 }
 
 function pageOf(rows, order, columns, textOf) {
+  /** @type {(row: *) => boolean} */
   let keep = () => true;
   if (order.filter) {
     const text = order.filter.toLowerCase();

@@ -4,7 +4,7 @@ import { allowance, countedAgain } from '../domain/loss.js';
 import { attempt, confirm, say } from './dialog.js';
 
 /**
- * @typedef {Omit<Parameters<typeof confirm>[0], 'run'> & {messages?: number, run: (params: object) => Promise<*>}} Question
+ * @typedef {Omit<Parameters<typeof confirm>[0], 'run'> & {messages?: number, run: (params: Record<string, any>) => Promise<*>}} Question
  * messages is the number that the question names, or undefined if it says that the number is unknown; run must add
  * params to its request
  */

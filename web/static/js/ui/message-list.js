@@ -6,8 +6,8 @@ import { excerpt } from '../domain/excerpt.js';
 import { Message, MessageTags } from './message.js';
 
 /**
- * @param {{messages: object[], queue: string, idOf: (m: object) => *, numberOf?: (m: object) => number,
- *   note?: (m: object) => string, actions?: (m: object) => *, tick?: (m: object, tabIndex: number) => *,
+ * @param {{messages: Record<string, any>[], queue: string, idOf: (m: Record<string, any>) => *, numberOf?: (m: Record<string, any>) => number,
+ *   note?: (m: Record<string, any>) => string, actions?: (m: Record<string, any>) => *, tick?: (m: Record<string, any>, tabIndex: number) => *,
  *   children?: *}} props
  * note gives a row's second line, and tick its checkbox; children follow the last row
  */

@@ -29,7 +29,7 @@ const addressOf = (m) => [
 const told = ['x-death', 'x-redriven'];
 
 /**
- * @param {{message: object, number?: number|string, here?: string, actions?: *}} props a message from get or browse (management-api §11.2); here is the queue it is in
+ * @param {{message: Record<string, any>, number?: number|string, here?: string, actions?: *}} props a message from get or browse (management-api §11.2); here is the queue it is in
  */
 export function Message({ message: m, number, here, actions }) {
   const properties = Array.isArray(m.properties) ? {} : m.properties || {};
@@ -55,7 +55,7 @@ export function Message({ message: m, number, here, actions }) {
     </article>`;
 }
 
-/** Badges for a message's special states. @param {{message: object}} props */
+/** Badges for a message's special states. @param {{message: Record<string, any>}} props */
 export const MessageTags = ({ message: m }) => html`
   ${m.state === 'unacknowledged' && html`<${Badge} tone="info" title="Held by a consumer or a transfer">unacked<//>`}
   ${m.state === 'delayed' && html`<${Badge} tone="info" title=${`Not delivered before ${time(m.due_at ?? Date.now())}`}>delayed<//>`}

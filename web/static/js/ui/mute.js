@@ -40,7 +40,7 @@ async function unmute(finding) {
   changed();
 }
 
-/** Mutes or unmutes, if the user may. @param {{finding: object}} props */
+/** Mutes or unmutes, if the user may. @param {{finding: Record<string, any>}} props */
 export function MuteButton({ finding: f }) {
   const verb = f.muted_until ? 'Unmute' : 'Mute';
   return (f.vhost ? may.makePolicies() : may.administer()) && html`

@@ -76,7 +76,7 @@ const reachText = (reach) => (reach === hour ? 'one hour' : 'eight days');
 
 /**
  * The period selector for a page header.
- * @param {{range: object, object?: {durable?: boolean}}} props object is the page's queue or exchange, which has only
+ * @param {{range: Record<string, any>, object?: {durable?: boolean}}} props object is the page's queue or exchange, which has only
  * an hour of samples unless it is durable
  */
 export function RangePick({ range, object }) {

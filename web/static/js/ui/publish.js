@@ -71,7 +71,7 @@ function copyOf(message) {
 }
 
 /**
- * @param {{vhost: string, exchange?: string, queue?: string, original?: object}} props with a queue, the message is
+ * @param {{vhost: string, exchange?: string, queue?: string, original?: Record<string, any>}} props with a queue, the message is
  * sent to it through the default exchange; with an original from browse, the form begins as a copy of that message
  * in that queue
  */

@@ -3,7 +3,7 @@ import { html } from '../core/dom.js';
 import { State } from './parts.js';
 import { toneOf, unmuted } from './findings.js';
 
-/** @param {{queue: object}} props */
+/** @param {{queue: Record<string, any>}} props */
 export function QueueState({ queue }) {
   const worst = unmuted(queue.findings).find((f) => f.severity !== 'info');
   if (!worst) return html`<${State} object=${queue} />`;

@@ -34,11 +34,11 @@ const moves = (d) => d?.rate > 0 || d?.samples?.some((x) => x.sample !== d.sampl
 
 /**
  * A chart series for a counter's rate per second.
- * @param {object|undefined} stats @param {string} key of the count @param {string} label @param {number} [colour]
+ * @param {Record<string, any>|undefined} stats @param {string} key of the count @param {string} label @param {number} [colour]
  */
 export const speed = (stats, key, label, colour) => ({ label, colour, details: stats?.[`${key}_details`], now: stats?.[`${key}_details`]?.rate, rates: true });
 
-/** @param {{object: object, id: string}} props object has messages_ready and so on, with their _details */
+/** @param {{object: Record<string, any>, id: string}} props object has messages_ready and so on, with their _details */
 export function QueuedChart({ object, id }) {
   const t = object || {};
   const series = lengths.filter(([k, , , optional]) => !optional || t[`${k}_details`])
@@ -50,7 +50,7 @@ export function QueuedChart({ object, id }) {
       empty=${empty} exact=${exact} />`;
 }
 
-/** @param {{stats: object, id: string, queue?: object}} props queue is set if the statistics are those of a queue */
+/** @param {{stats: Record<string, any>, id: string, queue?: Record<string, any>}} props queue is set if the statistics are those of a queue */
 export function RatesChart({ stats, id, queue }) {
   const s = queue?.last_known?.message_stats || stats || {};
   const series = messageRates
@@ -62,7 +62,7 @@ export function RatesChart({ stats, id, queue }) {
   return html`<${Chart} id=${`${id}.rates`} title="Message rates" series=${series} format=${rate} changes=${queue?.leader_changes} empty=${empty} />`;
 }
 
-/** @param {{object: object, id: string}} props */
+/** @param {{object: Record<string, any>, id: string}} props */
 export function DataChart({ object, id }) {
   const series = [speed(object, 'recv_oct', 'From client'), speed(object, 'send_oct', 'To client')];
   return html`<${Chart} id=${`${id}.data`} title="Data rates" series=${series} format=${byteRate} empty=${object.recv_oct > 0 ? noRateYet : undefined} />`;

@@ -23,7 +23,7 @@ const Place = createContext(null);
  * @property {string} vhost the chosen one, '' is all
  * @property {boolean} clustered whether more than one node is running
  * @property {{vhost: string, node: string, state: string}[]} down virtual hosts that are not running on a node
- * @property {object} overview names and versions
+ * @property {Record<string, any>} overview names and versions
  */
 
 /** @returns {Place} */

@@ -15,9 +15,9 @@ const bindingColumns = query({ columns: 'source,destination,destination_type,rou
 /**
  * @typedef {object} TopologyData
  * @property {string} vhost
- * @property {object[]} exchanges the first 500
- * @property {object[]} bindings except those of the default exchange
- * @property {object[]} queues the first ones
+ * @property {Record<string, any>[]} exchanges the first 500
+ * @property {Record<string, any>[]} bindings except those of the default exchange
+ * @property {Record<string, any>[]} queues the first ones
  * @property {number} total how many queues there are
  * @property {boolean} asks whether an exchange has to be chosen before anything is fetched
  */

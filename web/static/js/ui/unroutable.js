@@ -29,7 +29,7 @@ const columns = [
 
 const advice = 'No binding matched these messages. Correct the sender’s key, or add a binding.';
 
-/** @param {{rows: object[]|undefined, ofExchange?: boolean}} props */
+/** @param {{rows: Record<string, any>[]|undefined, ofExchange?: boolean}} props */
 export const UnroutableKeys = ({ rows, ofExchange }) => rows?.length > 0 && html`
   <${Card} title="Latest unroutable keys" lead=${advice} flush>
     <${SmallTable} label="Unroutable" columns=${columns.slice(ofExchange ? 1 : 0)} rows=${rows} stacks

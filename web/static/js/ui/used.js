@@ -20,11 +20,11 @@ export function Used({ used, limit, label, alarm, format = count }) {
     </div>`;
 }
 
-/** @param {{node: object}} props node from GET /nodes */
+/** @param {{node: Record<string, any>}} props node from GET /nodes */
 export const Memory = ({ node: n }) => html`
   <${Used} label="Memory used" used=${n.mem_used} limit=${n.mem_limit} alarm=${n.mem_alarm} format=${bytes} />`;
 
-/** @param {{node: object}} props node from GET /nodes */
+/** @param {{node: Record<string, any>}} props node from GET /nodes */
 export function Disk({ node }) {
   if (typeof node.disk_free !== 'number') return html`<span class="muted">not monitored</span>`;
   return html`

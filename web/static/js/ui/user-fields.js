@@ -10,7 +10,7 @@ export const HiddenSpace = ({ name }) => hiddenSpace(name) && html`<span> <${Bad
 const keep = ['keep', 'Keep the current password'];
 const logins = [['password', 'With a password'], ['none', 'No password: password login disabled']];
 
-/** @param {{values: object, on: Function, update?: boolean}} props values: login, password, again, tags */
+/** @param {{values: Record<string, any>, on: Function, update?: boolean}} props values: login, password, again, tags */
 export function UserFields({ values: f, on, update }) {
   const tags = tagList(f.tags);
   const flip = (tag) => on('tags')((tags.includes(tag) ? tags.filter((t) => t !== tag) : [...tags, tag]).join(', '));
@@ -29,13 +29,13 @@ export function UserFields({ values: f, on, update }) {
     </div>`;
 }
 
-/** The values of the fields for a user, or for a new one. @param {object} [user] */
+/** The values of the fields for a user, or for a new one. @param {Record<string, any>} [user] */
 export function userValues(user) {
   const existing = user?.password_hash ? 'keep' : 'none';
   return { login: user ? existing : 'password', password: '', again: '', tags: tagList(user?.tags).join(', ') };
 }
 
-/** The body of PUT users. With keep, the current hash is sent back. @param {object} f @param {object} [user] */
+/** The body of PUT users. With keep, the current hash is sent back. @param {Record<string, any>} f @param {Record<string, any>} [user] */
 export function userBody(f, user) {
   const body = { tags: tagList(f.tags).join(',') };
   if (f.login === 'keep') Object.assign(body, { password_hash: user.password_hash, hashing_algorithm: user.hashing_algorithm });
