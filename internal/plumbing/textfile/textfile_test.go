@@ -76,7 +76,7 @@ func TestJSON_SaysWhereItIsWrong(t *testing.T) {
 		"{ /* }":             "line 1, column 3: invalid character '/' looking for beginning of object key string",
 		"{\n\"a\": \"\xe9\"": "line 2, column 7: the byte 0xe9 is not UTF-8; save the file as UTF-8",
 		"[\"\xc3":            "line 1, column 3: the byte 0xc3 is not UTF-8; save the file as UTF-8",
-		`["s3\cret"]`:        "line 1, column 6: invalid character 'c' in string escape code",
+		`["s3\cret"]`:        "line 1, column 6: invalid escape sequence `\\c` in string",
 		"nonsense":           "invalid character 'o' in literal null (expecting 'u')",
 		"{\x00}\x00":         "line 1, column 2: there is a zero byte, as in UTF-32 or in UTF-16 without a byte-order mark; save the file as UTF-8",
 	} {
