@@ -87,7 +87,7 @@ func getBrowse(c *call) error {
 	if page.Next != 0 {
 		cursor = str(strconv.FormatUint(page.Next, 10))
 	}
-	head := object{{Key: "total", Value: integer(page.Total)}, {Key: "examined", Value: integer(page.Examined)}, {Key: "cursor", Value: cursor}}
+	head := obj(m("total", integer(page.Total)), m("listed", integer(page.Listed)), m("examined", integer(page.Examined)), m("cursor", cursor))
 	if c.wantsRawPage() {
 		return c.respondRawPage(head, len(page.Messages), func(i int) (*broker.Message, bool) {
 			return &page.Messages[i].Message, page.Messages[i].Unreadable

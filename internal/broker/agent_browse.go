@@ -50,7 +50,8 @@ type Browsed struct {
 type BrowsePage struct {
 	Messages []Browsed
 	Examined int    // messages checked against the filter
-	Total    int    // messages in the queue, with its dead letters, which the pages list too
+	Total    int    // messages in the queue
+	Listed   int    // the same with the dead letters that have not left yet, which the pages list too
 	Next     uint64 // From for the next page, or 0 after the last
 }
 
@@ -116,7 +117,7 @@ func (p *pager) fill() {
 			most = min(most, p.limit-len(p.page.Messages))
 		}
 		list := p.q.peek(&p.at, most)
-		p.page.Total = p.at.total
+		p.page.Total, p.page.Listed = p.at.total, p.at.listed
 		done := p.take(list)
 		for i := range list {
 			p.t.b.store.Release(list[i].Pos)
@@ -203,6 +204,7 @@ type span struct {
 	end    uint64 // exclusive upper bound, or 0 for none
 	newest bool   // scan in descending order
 	total  int    // messages in the queue at the last peek
+	listed int    // the same with its dead letters
 }
 
 // peek returns up to most entries of a span and advances the span past them. The caller releases their
@@ -211,12 +213,12 @@ func (q *localQueue) peek(at *span, most int) (list []peeked) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	from := at.from
-	at.from, at.total = 0, 0
+	at.from, at.total, at.listed = 0, 0, 0
 	if q.gone {
 		return nil
 	}
-	at.total = q.core.Browsable()
-	list = make([]peeked, 0, min(most, at.total))
+	at.total, at.listed = q.core.Ready()+q.core.Unacked()+q.core.Waiting(), q.core.Browsable()
+	list = make([]peeked, 0, min(most, at.listed))
 	walk := q.core.Browse
 	if at.newest {
 		walk = q.core.BrowseBack

@@ -156,7 +156,7 @@ type peekedPage[M any] struct {
 // pageHead says where a page is in its queue or stream.
 type pageHead struct {
 	Cursor     json.Number // "" on the last page
-	Total      int64       // the messages in a queue
+	Listed     int64       // the messages that all pages of a queue would list now. It is 0 from a node of the last release
 	Examined   int64       // those that the page has looked at, whether or not they match
 	NextOffset int64       `json:"next_offset"` // of a stream
 }
@@ -185,11 +185,12 @@ func (b *backlog) add(page pageHead, isStream bool) (isThrough bool) {
 		next, err := page.Cursor.Int64()
 		return err == nil && next >= b.first.NextOffset
 	}
-	return b.later >= b.first.Total // the first page does not count, because its messages may have left before it took the total
+	// The first page does not count, because its messages may have left before the node counted them.
+	return b.first.Listed > 0 && b.later >= b.first.Listed
 }
 
 // missed returns how many messages, at least, have left a queue before the reader reached them.
-func (b *backlog) missed() int64 { return b.first.Total - b.first.Examined - b.later }
+func (b *backlog) missed() int64 { return b.first.Listed - b.first.Examined - b.later }
 
 // fetch has up to p.count messages read, a page at a time. It reports whether the queue has further ones.
 func (p *queuePeek) fetch(c *call, q *queue, read pageReader) (more bool, err error) {
