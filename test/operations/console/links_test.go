@@ -119,3 +119,40 @@ func TestLinks_HTTPShovelKeepsItsSecrets(t *testing.T) {
 	p.says("Last answer: 200")
 	must.Equal(t, requests.Load(), 3)
 }
+
+func TestLinks_FormsHideAndKeepStoredPasswords(t *testing.T) {
+	const uri = "amqp://guest:hush@127.0.0.1:1/far?password=hush&heartbeat=5"
+	n := start(t)
+	shovel, upstream := at("parameters", "shovel", "/", "far"), at("parameters", "federation-upstream", "/", "east")
+	n.must(http.MethodPut, shovel, map[string]any{"value": map[string]any{
+		"src-uri": []string{uri, "amqp://"}, "src-queue": "in", "dest-uri": uri, "dest-queue": "out",
+	}})
+	n.must(http.MethodPut, upstream, map[string]any{"value": map[string]any{"uri": uri}})
+	p := n.asGuest()
+	p.visit("links")
+	p.fold("Add a shovel")
+	p.fill("Shovel name", "far")
+	p.holdsValue("out")
+	p.fold("Add an upstream")
+	p.fill("Upstream name", "east")
+	const values = `[...document.querySelectorAll('input')].map((e) => e.value)`
+	p.until("all three fields have their URIs", values+`.filter((value) => value.includes('127.0.0.1:1')).length === 3`)
+	p.until("no password is shown", `!(document.body.innerHTML + `+values+`).includes('hush')`)
+
+	p.fill("Destination queue", "other")
+	p.press("Add shovel")
+	p.says("Shovel updated")
+	var stored struct{ Value map[string]any }
+	n.api(http.MethodGet, shovel, nil, &stored)
+	if stored.Value["dest-queue"] != "other" || stored.Value["dest-uri"] != uri || fmt.Sprint(stored.Value["src-uri"]) != "["+uri+" amqp://]" {
+		t.Errorf("the shovel is %v", stored.Value)
+	}
+
+	p.fill("Upstream URI", "amqp://guest:•••@127.0.0.1:2/far")
+	p.press("Add upstream")
+	p.says("type its password again")
+	n.api(http.MethodGet, upstream, nil, &stored)
+	if stored.Value["uri"] != uri {
+		t.Errorf("the upstream is %v", stored.Value)
+	}
+}

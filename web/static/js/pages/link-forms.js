@@ -2,6 +2,7 @@
 import { html, useState } from '../core/dom.js';
 import { at } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
+import { textOfURIs, urisOf } from '../domain/uris.js';
 import { Form, Field, Select, Tick } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
 import { say } from '../ui/dialog.js';
@@ -14,7 +15,6 @@ const ackModes = [['on-confirm', 'On confirm (safe)'], ['on-publish', 'On publis
 const kinds = [['queue', 'Queue'], ['exchange', 'Exchange'], ['address', 'Address (AMQP 1.0)']];
 const destinationKinds = [...kinds, ['http', 'HTTP endpoint']];
 const uriHint = 'amqp://user:password@host/vhost; separate several with spaces';
-const uris = (text) => (/\s/.test(text.trim()) ? text.trim().split(/\s+/) : text.trim());
 const whole = { type: 'number', min: 0, step: 1, inputmode: 'numeric' };
 
 // An empty URI is stored as this one. The broker fills in the shovel's virtual host, and does so again at each import.
@@ -25,8 +25,8 @@ const isOwnVhost = (uri) => /^amqp:\/\/(\/[^?\s]*)?\?own_vhost=true$/.test(uri);
 // numbers returns the filled fields among keys, as numbers.
 const numbers = (f, ...keys) => Object.fromEntries(keys.filter((key) => f[key] !== '').map((key) => [key, Number(f[key])]));
 
-// textsOf returns some keys of a parameter's value as the texts of fields. Several URIs are separated by spaces.
-const textsOf = (value, ...keys) => Object.fromEntries(keys.map((key) => [key, [value[key] ?? ''].flat().join(' ')]));
+// textsOf returns some keys of a parameter's value as the texts of fields.
+const textsOf = (value, ...keys) => Object.fromEntries(keys.map((key) => [key, String(value[key] ?? '')]));
 
 const keptBacklog = 'Messages that wait in its queue amqpd.shovel.… are kept';
 
@@ -84,7 +84,7 @@ function useParameter(component, valuesOf, shown) {
 function endValues(value, side) {
   if (side === 'dest' && isEndpoint(value)) return { ...endValues({}, side), 'dest-kind': 'http' };
   const [kind] = kinds.find(([k]) => value[`${side}-${k}`] !== undefined) ?? kinds[0];
-  const uri = textsOf(value, `${side}-uri`)[`${side}-uri`];
+  const uri = textOfURIs(value[`${side}-uri`]);
   return {
     [`${side}-uri`]: isOwnVhost(uri) ? '' : uri, [`${side}-kind`]: kind, [`${side}-name`]: value[`${side}-${kind}`] ?? '',
     [`${side}-key`]: value[`${side}-exchange-key`] ?? '',
@@ -104,7 +104,7 @@ export function AddShovel() {
   const oldEndpoint = isEndpoint(old) ? old : {};
   const here = vhost === '/' ? 'amqp://' : `amqp:///${encodeURIComponent(vhost)}`;
   const keysOf = (side) => ({
-    [`${side}-uri`]: uris(f[`${side}-uri`]) || ownVhost,
+    [`${side}-uri`]: urisOf(f[`${side}-uri`], old[`${side}-uri`]) || ownVhost,
     [`${side}-${f[`${side}-kind`]}`]: f[`${side}-name`],
     ...(f[`${side}-kind`] === 'address' && { [`${side}-protocol`]: 'amqp10' }),
     ...(f[`${side}-kind`] === 'exchange' && f[`${side}-key`] !== '' && { [`${side}-exchange-key`]: f[`${side}-key`] }),
@@ -141,10 +141,12 @@ export function AddShovel() {
 
 /** Creates or replaces a federation upstream. */
 export function AddUpstream() {
-  const { f, on, store, identity, options } = useParameter('federation-upstream', (value) => ({
-    ...textsOf(value, 'uri', 'prefetch-count', 'max-hops', 'expires', 'message-ttl'), trust: value['trust-user-id'] ?? false,
+  const { f, on, store, identity, options, old } = useParameter('federation-upstream', (value) => ({
+    uri: textOfURIs(value.uri), ...textsOf(value, 'prefetch-count', 'max-hops', 'expires', 'message-ttl'), trust: value['trust-user-id'] ?? false,
   }), /^(prefetch-count|max-hops|expires|message-ttl)$/);
-  const send = () => store({ uri: uris(f.uri), 'trust-user-id': f.trust, ...numbers(f, 'prefetch-count', 'max-hops', 'expires', 'message-ttl') }, 'Upstream');
+  const send = () => store({
+    uri: urisOf(f.uri, old.uri), 'trust-user-id': f.trust, ...numbers(f, 'prefetch-count', 'max-hops', 'expires', 'message-ttl'),
+  }, 'Upstream');
   return html`
     <${Form} send=${send} button="Add upstream" label="New upstream">
       <p class="wide muted">Links start once a policy with the key federation-upstream or federation-upstream-set matches an exchange or a queue.</p>
