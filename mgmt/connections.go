@@ -152,9 +152,14 @@ func getConnections(c *call) error {
 	return c.connections(c.clientsNeeded(), func(v *broker.ConnectionView) bool { return only == "" || v.Vhost == only })
 }
 
-// getUserConnections handles GET /api/connections/username/{user}.
+// getUserConnections handles GET /api/connections/username/{user}. It fails with 401 if the caller may not see them,
+// because an empty list would say that the user has none.
 func getUserConnections(c *call) error {
-	return c.connections(math.MaxInt, func(v *broker.ConnectionView) bool { return v.User == c.path("user") })
+	user := c.path("user")
+	if !c.sees(user) {
+		return unauthorised("User not authorised to access object")
+	}
+	return c.connections(math.MaxInt, func(v *broker.ConnectionView) bool { return v.User == user })
 }
 
 // visibleConnection returns the connection named in the path. It fails with 401 if the caller may not

@@ -197,7 +197,7 @@ func TestRuntime_Visibility(t *testing.T) {
 			t.Errorf("m sees at %s what is of %q", path, got)
 		}
 	}
-	for _, path := range []string{"/connections/" + guests, "/connections/" + guests + "/channels", "/connections/" + guests + "/sessions", "/channels/" + guests + "%20(1)"} {
+	for _, path := range []string{"/connections/" + guests, "/connections/" + guests + "/channels", "/connections/" + guests + "/sessions", "/channels/" + guests + "%20(1)", "/connections/username/guest"} {
 		n.want(401, "", "GET", "/api"+path, "", own)
 		n.want(200, "", "GET", "/api"+path, "", as("m"))
 	}
