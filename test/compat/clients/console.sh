@@ -4,8 +4,8 @@
 . "$(dirname "$0")/common.sh"
 debian chromium
 
-axe=axe-core@4.14.1
-sum=e6b0ce02b84d892e2e33e403485e7f3d6c29e2be6df65daf44d89ba564139745
+axe=axe-core@4.14.2
+sum=e371a5d1ea99627ab4c1a55c4bcea983e309887f5e86d91472c28a56c84f4d5c
 if ! (cd "$work" && timeout 120 npm pack --silent "$axe" >/dev/null 2>&1); then
 	skip "accessibility: npm is missing, or cannot fetch $axe"
 elif ! sha256sum --status -c <<<"$sum  $work/${axe/@/-}.tgz"; then
