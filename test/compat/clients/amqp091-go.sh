@@ -5,7 +5,7 @@
 # This test raises the memory alarm with rabbitmqctl, so it runs last.
 needs_alarm=TestConnection_Close_WhenMemoryAlarmIsActive
 
-go_module github.com/rabbitmq/amqp091-go@v1.16.0
+go_module github.com/rabbitmq/amqp091-go@v1.17.0
 # Three tests return early, and leak their connection, if the server's product name is not RabbitMQ.
 sed -i -E 's/(product\.\(string\)|server) == "RabbitMQ"/\1 != ""/' integration_test.go
 # Many tests have deadlines of 1 to 250 ms, which a busy machine misses.

@@ -12,7 +12,7 @@ bundle() {
 	tar xzf "$work/$archive" -O "package/$3" >"$work/$(basename "$3")"
 }
 bundle @stomp/stompjs@7.5.0 a2798b41109c9f42135498fabaa594ae4ca5cbc8f91e2b03571bf2c71e1d32c2 bundles/stomp.umd.js
-bundle mqtt@5.17.0 5bd045ae3e7890ac36c15a148a500f3b7925d424e180fc9eddb481ab72de8009 dist/mqtt.min.js
+bundle mqtt@5.18.1 f60709e21237c4721c03ff97e452cd862043307ef7d4bf8a0399c1590d1ceb6e dist/mqtt.min.js
 cp "$suites"/browser/* "$work"
 # The example of the docs runs as it is written, except for the port.
 {

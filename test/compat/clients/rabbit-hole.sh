@@ -6,7 +6,7 @@
 command -v curl >/dev/null || debian curl
 
 if [ "${1:-3}" = 4 ]; then
-	go_module github.com/michaelklishin/rabbit-hole/v3@v3.5.0
+	go_module github.com/michaelklishin/rabbit-hole/v3@v3.6.0
 else
 	go_module github.com/michaelklishin/rabbit-hole/v2@v2.16.0
 fi

@@ -11,7 +11,7 @@ cp "$suites/node/refusals.cjs" "$suites/testdata/refusals_test.go" .
 node_tests refusals.cjs
 python_tests "$suites/python/test_pika_refusals.py"
 
-clients=(amqp091-go@v1.16.0 rabbitmq-amqp-go-client/pkg/rabbitmqamqp@v0.4.0 rabbitmq-stream-go-client/pkg/stream@v1.8.3)
+clients=(amqp091-go@v1.17.0 rabbitmq-amqp-go-client/pkg/rabbitmqamqp@v0.4.0 rabbitmq-stream-go-client/pkg/stream@v1.10.1)
 { go mod init refusals && "$top/test/tools/retry" go get "${clients[@]/#/github.com/rabbitmq/}"; } >go.log 2>&1 ||
 	{ cat go.log; give_up "cannot download the Go clients"; }
 go_tests -timeout 5m .

@@ -1,11 +1,11 @@
 #!/bin/bash
-# Runs the 248 tests of RabbitMQ's Go stream client. Arguments go to Ginkgo, as in -ginkgo.focus=Filter.
+# Runs the tests of RabbitMQ's Go stream client. Arguments go to Ginkgo, as in -ginkgo.focus=Filter.
 #
 # The tests mostly sleep, so their three packages run at once.
 . "$(dirname "$0")/common.sh"
 . "$suites/ginkgo.sh"
 
-go_module github.com/rabbitmq/rabbitmq-stream-go-client@v1.8.3
+go_module github.com/rabbitmq/rabbitmq-stream-go-client@v1.10.1
 # The tests use the client's default port, which the two nodes of test/tools/remote-queues cannot share.
 port=5552
 [[ ${AMQPD_BINARY:-} != */remote-queues ]] || port=0

@@ -69,7 +69,7 @@ func TestPerfTest(t *testing.T) {
 func perfTestClasspath(t *testing.T) string {
 	file := filepath.Join(t.TempDir(), "classpath")
 	out, err := exec.Command("mvn", "-B", "-q", "-f", "testdata/pom.xml",
-		"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath", "-Dmdep.outputFile="+file).CombinedOutput()
+		"org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath", "-Dmdep.outputFile="+file).CombinedOutput()
 	if err != nil {
 		t.Fatalf("Maven: %v\n%s", err, out)
 	}

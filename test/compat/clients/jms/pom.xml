@@ -4,16 +4,19 @@
   <groupId>amqpd</groupId>
   <artifactId>jms-suite</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.apache.qpid</groupId>
       <artifactId>qpid-jms-client</artifactId>
-      <version>2.10.0</version>
+      <version>2.11.0</version>
     </dependency>
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-jms</artifactId>
-      <version>7.0.11</version>
+      <version>7.1.1</version>
     </dependency>
     <dependency>
       <groupId>org.messaginghub</groupId>
@@ -23,7 +26,7 @@
     <dependency>
       <groupId>org.springframework</groupId>
       <artifactId>spring-context</artifactId>
-      <version>7.0.11</version>
+      <version>7.1.1</version>
     </dependency>
   </dependencies>
 </project>

@@ -4,6 +4,9 @@
   <groupId>amqpd</groupId>
   <artifactId>perftest</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>com.rabbitmq</groupId>

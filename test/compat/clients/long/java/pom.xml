@@ -4,22 +4,25 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
     <relativePath/>
   </parent>
   <groupId>amqpd</groupId>
   <artifactId>java-suite</artifactId>
   <version>1</version>
+  <properties>
+    <java.version>25</java.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>org.springframework.cloud</groupId>
       <artifactId>spring-cloud-starter-stream-rabbit</artifactId>
-      <version>5.1.0</version>
+      <version>5.1.1</version>
     </dependency>
     <dependency>
       <groupId>com.rabbitmq</groupId>
       <artifactId>amqp-client</artifactId>
-      <version>5.38.0</version>
+      <version>5.39.0</version>
     </dependency>
     <dependency>
       <groupId>com.rabbitmq.client</groupId>
@@ -29,7 +32,7 @@
     <dependency>
       <groupId>com.rabbitmq</groupId>
       <artifactId>stream-client</artifactId>
-      <version>1.13.1</version>
+      <version>1.13.2</version>
     </dependency>
     <dependency>
       <groupId>com.rabbitmq</groupId>

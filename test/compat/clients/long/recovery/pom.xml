@@ -4,6 +4,9 @@
   <groupId>amqpd</groupId>
   <artifactId>recovery-suite</artifactId>
   <version>1</version>
+  <properties>
+    <maven.compiler.release>25</maven.compiler.release>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>com.rabbitmq.client</groupId>
@@ -13,12 +16,18 @@
     <dependency>
       <groupId>com.rabbitmq</groupId>
       <artifactId>stream-client</artifactId>
-      <version>1.13.1</version>
+      <version>1.13.2</version>
+    </dependency>
+    <dependency>
+      <!-- The clients bring version 1.7, which would not find the logger below. -->
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>2.0.20</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
+      <version>2.0.20</version>
     </dependency>
   </dependencies>
 </project>
