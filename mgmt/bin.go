@@ -54,7 +54,7 @@ var undoneSchema = resourceSchema{
 		{name: "expired", kind: "integer", doc: "Those of them whose TTL had run out, so that their queue dead-letters them at once"},
 		{name: "damaged", kind: "integer", doc: "The messages that could not be read"},
 		{name: "declared", kind: "integer", doc: "The queues, bindings and other definitions that were missing"},
-		{name: "left", kind: "integer", doc: "The messages that found no room, and are still in the bin"},
+		{name: "left", kind: "integer", doc: "The messages that are still in the bin, because they found no room or their TTL has run out"},
 		{name: "problems", kind: "array", doc: "Why the undo has to be repeated"},
 		{name: "skipped", kind: "array", doc: "The bindings and policies that could not be brought back"},
 		{name: "permissions", kind: "array", doc: "What users were allowed in a deleted virtual host. The undo does not grant them", members: []input{
