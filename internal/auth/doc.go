@@ -23,5 +23,6 @@
 //
 // The cluster's own users and permissions come from a [Directory]. Others come from a [Backend], which
 // the packages below this one implement. A [Chain] says in which order they are tried, and such a login
-// has an [Outside] that answers for its rights. The package persists nothing and closes no connections.
+// has an [Outside] that answers for its rights. A [Review] asks again for rights that are in lasting use.
+// The package persists nothing and closes no connections.
 package auth

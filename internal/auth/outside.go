@@ -63,10 +63,14 @@ func (o *Outside) Check(ctx context.Context, q Question) error {
 	if q.Kind == Exchange && q.Name == "" {
 		q.Name = defaultExchange
 	}
-	err := o.answer(ctx, q)
-	if err == nil {
-		return nil
+	if err := o.answer(ctx, q); err != nil {
+		return o.refusal(q, err)
 	}
+	return nil
+}
+
+// refusal returns what the client is told when a question has ended with err.
+func (o *Outside) refusal(q Question, err error) error {
 	what := fmt.Sprintf("vhost '%s'", q.Vhost)
 	switch q.Kind {
 	case Exchange, Queue:

@@ -281,6 +281,9 @@ func (b *Broker) startWatchers() {
 	b.life.background.Go(func() { b.bin.Run(b.life.done) })
 	b.life.background.Go(b.watchUndoHolds)
 	b.life.background.Go(b.tenants.Run)
+	if b.initial.Backends.NeedsReview() {
+		b.life.background.Go(b.watchBackendRights)
+	}
 }
 
 // Tune changes options while the broker runs. ChannelMax, FrameMax, Heartbeat and HandshakeTimeout

@@ -48,6 +48,8 @@ type login struct {
 	revocable atomic.Pointer[string]
 	review    *time.Timer    // ends the consumers that have lost their permission; nil until permissions have changed
 	timers    *outsideTimers // nil unless a login backend decides the permissions
+	// reviewed is set once the connection is open, if a login backend decides the permissions and can take them back.
+	reviewed atomic.Pointer[reviewedLogin]
 
 	// entered and enteredAs are the virtual host and user whose limits the connection counts toward.
 	// They are unset until it opens. Guarded by registry.mu.
@@ -156,20 +158,31 @@ func (c *conn) authorize(id amqp.MethodID, access auth.Access, kind, name string
 	return c.authorizeSubscriber(id, topicsub.Guard(c.b.state.View(), c.vhost.name, name, c.login.user.Name, access))
 }
 
+// namedResource is a queue or an exchange, under its name in permissions.
+type namedResource struct {
+	kind auth.Kind
+	name string
+}
+
+// resourceOf returns the resource that a name stands for. A retired queue keeps the permissions of its declared name.
+func (c *conn) resourceOf(kind auth.Kind, name string) namedResource {
+	if kind == auth.Queue {
+		name = c.vhost.declaredName(name)
+	}
+	return namedResource{kind, name}
+}
+
 // authorizeName checks the user's permission for a name. Results are cached until permissions change.
-// A retired queue keeps the permissions of its declared name.
 func (c *conn) authorizeName(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error {
 	if c.login.operator {
 		return nil
 	}
-	if kind == "queue" {
-		name = c.vhost.declaredName(name)
-	}
+	r := c.resourceOf(auth.Kind(kind), name)
 	if c.login.user.Outside.Decides() {
-		return c.askBackend(id, auth.Question{Kind: auth.Kind(kind), Access: access, Name: name})
+		return c.askBackend(id, auth.Question{Kind: r.kind, Access: access, Name: r.name})
 	}
 	c.freshPermissions()
-	if err := c.login.allowed.Authorize(c.b.access.authorizer, c.login.user.Name, c.vhost.name, access, auth.Kind(kind), name); err != nil {
+	if err := c.login.allowed.Authorize(c.b.access.authorizer, c.login.user.Name, c.vhost.name, access, r.kind, r.name); err != nil {
 		return c.vhost.refusal(id, err)
 	}
 	return nil

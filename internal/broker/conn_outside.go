@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"log/slog"
 	"net"
 	"slices"
@@ -160,10 +161,15 @@ func (c *conn) forgetAnswers() {
 	}
 }
 
-// watchRights starts the timers for the connection's present login.
+// watchRights starts the timers and the review for the connection's present login.
 func (c *conn) watchRights() {
 	c.login.timers.stop()
 	o := c.login.user.Outside
+	var reviewed *reviewedLogin
+	if o.NeedsReview() {
+		reviewed = &reviewedLogin{o, c.login.allowed.ClientID}
+	}
+	c.login.reviewed.Store(reviewed)
 	if !o.Decides() {
 		return
 	}
@@ -223,9 +229,19 @@ func (c *conn) renewLogin(user auth.User) error {
 	return nil
 }
 
-// reviewRights closes each channel that consumes from a queue which the user may no longer read, and ends
-// such subscriptions and publishers of the stream protocol.
+// permissionCheck is conn.authorize, or a function that stands in for it.
+type permissionCheck func(id amqp.MethodID, access auth.Access, kind, name string) *amqp.Error
+
+// reviewRights ends what the user may no longer do. It may wait for a login backend.
 func (c *conn) reviewRights() {
+	if c.state == running {
+		c.endRefused(c.authorize)
+	}
+}
+
+// endRefused closes each channel that consumes from a queue which authorize refuses, and ends such subscriptions and
+// publishers of the stream protocol. A client with such subscriptions without a queue loses its connection.
+func (c *conn) endRefused(authorize permissionCheck) {
 	c.forgetAnswers()
 	expired := c.login.user.Outside.Expired()
 	for _, ch := range c.channels {
@@ -237,14 +253,18 @@ func (c *conn) reviewRights() {
 			if c.state != running || c.channels[ch.id] != ch {
 				break
 			}
-			if e := c.authorize(amqp.MethodBasicConsume, read, "queue", name); e != nil {
+			if e := authorize(amqp.MethodBasicConsume, read, "queue", name); e != nil {
 				ch.closeWith(e)
 				break
 			}
 		}
 	}
 	if c.streams != nil && c.state == running {
-		c.streams.reviewRights()
+		c.streams.endRefused(authorize)
+	}
+	s := c.named.tapSource()
+	if s != nil && c.state == running && cmp.Or(authorize(0, read, "exchange", s.exchange), authorize(0, read, "queue", s.queue)) != nil {
+		c.codec.Close(amqp.AccessRefused(0, "user '%s' may no longer read in vhost '%s'", c.login.user.Name, c.vhost.name))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"amqpd/amqp"
 	"amqpd/internal/auth"
 	"amqpd/internal/cluster/meta"
 )
@@ -14,7 +13,7 @@ import (
 // again. The consumer goes on if the permission returns within revocationGrace, and is otherwise ended with the usual refusal.
 //
 // Each node checks what it delivers, so a relay is checked by the queue's leader. The rights of a user from a login backend
-// are reviewed when the login is renewed or expires instead (conn_outside.go).
+// are reviewed by the client's node instead: when the login is renewed or expires (conn_outside.go), and once a minute (conn_review.go).
 
 const revocationGrace = 30 * time.Second
 
@@ -70,20 +69,9 @@ func (c *conn) afterRightsChanged() {
 	}
 	c.resume()
 	if c.login.review == nil {
-		c.login.review = time.AfterFunc(revocationGrace, func() { c.post(c.endRevoked) })
+		c.login.review = time.AfterFunc(revocationGrace, func() { c.post(c.reviewRights) })
 	}
 	c.login.review.Reset(revocationGrace)
-}
-
-// endRevoked ends the consumers that may still not read. A client with subscriptions without a queue loses its connection.
-func (c *conn) endRevoked() {
-	if c.state != running {
-		return
-	}
-	c.reviewRights()
-	if c.state == running && c.named != nil && len(c.named.keys) > 0 && !c.named.tap.mayRead() {
-		c.codec.Close(amqp.AccessRefused(0, "user '%s' may no longer read in vhost '%s'", c.login.user.Name, c.vhost.name))
-	}
 }
 
 // mayRead reports whether the reader's user may still read the stream.
@@ -94,6 +82,14 @@ func (r *streamReader) mayRead() bool { return r.right.holds(r.c, auth.Queue, r.
 type tapSource struct {
 	exchange, queue           string
 	exchangeRight, queueRight readRight
+}
+
+// tapSource returns nil unless the client has subscriptions without a queue. n may be nil.
+func (n *namedClient) tapSource() *tapSource {
+	if n == nil || n.tap.keys.Load() == 0 {
+		return nil
+	}
+	return n.tap.source.Load()
 }
 
 // mayRead reports whether the user of a client's tap may still read.

@@ -40,6 +40,11 @@ type idClient struct {
 // dialIDClient starts to connect an idClient. Each of setup is called first.
 func dialIDClient(t testing.TB, b *Broker, id string, setup ...func(*idClient)) *idClient {
 	mine, theirs := parttest.TCPPair(t)
+	return startIDClient(t, b, mine, theirs, id, setup...)
+}
+
+// startIDClient is dialIDClient for the two ends of a given connection.
+func startIDClient(t testing.TB, b *Broker, mine, theirs net.Conn, id string, setup ...func(*idClient)) *idClient {
 	d := &idClient{
 		t: t, id: id, nc: mine, lines: bufio.NewReader(mine), will: func() {},
 		opened: make(chan error, 1), closed: make(chan *amqp.Error, 2), ended: make(chan struct{}),

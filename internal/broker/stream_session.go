@@ -246,10 +246,10 @@ func (s *streamSession) Renew(mechanism string, response []byte) error {
 	return nil
 }
 
-// reviewRights ends the use of each stream for which a subscription or a publisher lacks its permission.
-func (s *streamSession) reviewRights() {
+// endRefused ends the use of each stream for which a subscription or a publisher lacks its permission.
+func (s *streamSession) endRefused(authorize permissionCheck) {
 	review := func(access auth.Access, stream string) {
-		e := s.c.authorize(0, access, "queue", stream)
+		e := authorize(0, access, "queue", stream)
 		if e != nil {
 			s.c.Refused(refusal.Of(e))
 			s.codec.Unavailable(stream)
