@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"amqpd/amqp"
@@ -30,6 +31,7 @@ type Outside struct {
 	who     Identity
 	source  Source // decides the rights
 	byToken bool
+	isStale atomic.Bool // a Review has got ErrStaleLogin
 
 	mu       sync.Mutex
 	answers  map[Question]remembered // guarded by mu

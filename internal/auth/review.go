@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,23 +17,56 @@ const (
 	reviewRequests = 16                    // how many requests may be under way
 )
 
+// ErrStaleLogin is the refusal of a backend that needs the password of a login for its answer, and no longer accepts that password.
+// It says nothing about the user's rights. So it refuses new access, but ends no access that is in use.
+var ErrStaleLogin = fmt.Errorf("%w: the password has changed since the login", ErrRefused)
+
 // Review asks the backends again for access that they have granted and that is still in use, as a consumer uses its queue.
 // The zero value is empty. It is not safe for concurrent use.
 type Review struct {
-	grants map[grantKey]*grant
+	accounts map[accountKey]*account
+	grants   map[grantKey]*grant
 }
 
-// grantKey is equal for all logins for which a backend would get the same request.
+// accountKey is equal for all logins that a backend cannot tell apart.
+type accountKey struct {
+	source Source
+	who    string
+}
+
+// account has those logins.
+type account struct {
+	logins  []*Outside
+	isStale atomic.Bool
+}
+
+// grantKey is equal for all questions for which a backend would get the same request.
 type grantKey struct {
-	source   Source
-	who      string
+	account  *account
 	question Question
 }
 
 // grant is one question of a Review, with all who rely on its answer.
 type grant struct {
-	login   *Outside // any one of their logins
 	revokes []func(refusal error)
+}
+
+// refuses reports whether the backend refuses a question for the account. After ErrStaleLogin, neither this review nor a later one
+// asks again, because a directory counts each attempt with the old password towards locking the user out.
+func (a *account) refuses(ctx context.Context, q Question) bool {
+	if a.isStale.Load() {
+		return false
+	}
+	login := a.logins[0]
+	err := login.source.allows(ctx, &login.who, q)
+	if !errors.Is(err, ErrStaleLogin) {
+		return errors.Is(err, ErrRefused)
+	}
+	a.isStale.Store(true)
+	for _, login := range a.logins {
+		login.isStale.Store(true)
+	}
+	return false
 }
 
 // revocable reports whether the source may change its answers during a login. The rights in a token stay until it expires.
@@ -48,13 +82,23 @@ func (c Chain) NeedsReview() bool {
 
 // Add adds a question about a login that NeedsReview. If the access is gone, Run calls revoke, which must not block.
 func (r *Review) Add(o *Outside, q Question, revoke func(refusal error)) {
-	key := grantKey{o.source, fmt.Sprintf("%q %q %q", o.who.Name, o.who.Tags, o.who.State), q}
-	if r.grants == nil {
-		r.grants = map[grantKey]*grant{}
+	if o.isStale.Load() {
+		return
 	}
+	if r.grants == nil {
+		r.accounts, r.grants = map[accountKey]*account{}, map[grantKey]*grant{}
+	}
+	who := accountKey{o.source, fmt.Sprintf("%q %q %q", o.who.Name, o.who.Tags, o.who.State)}
+	a := r.accounts[who]
+	if a == nil {
+		a = new(account)
+		r.accounts[who] = a
+	}
+	a.logins = append(a.logins, o)
+	key := grantKey{a, q}
 	g := r.grants[key]
 	if g == nil {
-		g = &grant{login: o}
+		g = new(grant)
 		r.grants[key] = g
 	}
 	g.revokes = append(g.revokes, revoke)
@@ -69,7 +113,7 @@ func (r *Review) Run(ctx context.Context, grace time.Duration) {
 	for key, g := range r.grants {
 		isRefused := func() bool { // gives back the turn that its caller has taken
 			defer func() { <-turns }()
-			return errors.Is(key.source.allows(ctx, &g.login.who, key.question), ErrRefused)
+			return key.account.refuses(ctx, key.question)
 		}
 		if !takeTurn(ctx, turns) {
 			return
@@ -77,7 +121,7 @@ func (r *Review) Run(ctx context.Context, grace time.Duration) {
 		asking.Go(func() {
 			if isRefused() && sleep(ctx, grace) && takeTurn(ctx, turns) && isRefused() {
 				for _, revoke := range g.revokes {
-					revoke(g.login.refusal(key.question, ErrRefused))
+					revoke(key.account.logins[0].refusal(key.question, ErrRefused))
 				}
 			}
 		})

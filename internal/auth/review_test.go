@@ -65,6 +65,25 @@ func TestReview_RevokesOnlyAfterTwoRefusals(t *testing.T) {
 	}
 }
 
+// A directory locks a user out after a few attempts with an old password.
+func TestReview_LeavesALoginAloneWhosePasswordHasChanged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := &scriptedBackend{answer: func(context.Context, int) (bool, error) { return false, ErrStaleLogin }}
+		source := sourceWith(backend)
+		logins := []*Outside{{source: source}, {source: source}, {source: source}}
+		for range 3 {
+			var review Review
+			for i, login := range logins {
+				review.Add(login, reading(i), func(error) { t.Error("a new password has ended a consumer") })
+			}
+			review.Run(t.Context(), time.Second)
+		}
+		if len(backend.asked) != 1 {
+			t.Errorf("the old password was tried %d times", len(backend.asked))
+		}
+	})
+}
+
 func TestReview_KeepsLoginsApartThatABackendCanTellApart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		backend := &scriptedBackend{answer: allowAll}

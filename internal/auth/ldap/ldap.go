@@ -146,8 +146,8 @@ func (b *Backend) Allows(ctx context.Context, who *auth.Identity, q auth.Questio
 		return true, nil
 	}
 	yes, err := query.holds(b.evaluation(ctx, who, v))
-	if b.QueryAs == nil && refusedBind(err) { // the user's password has changed since the login
-		return false, nil
+	if b.QueryAs == nil && refusedBind(err) {
+		return false, auth.ErrStaleLogin
 	}
 	return yes, err
 }
