@@ -44,6 +44,8 @@ var edits = []edit{
 	after("runtime/chan.go", "c.dataqsiz = uint(size)", "; sim.channels++; c.simNumber = sim.channels"),
 	begin("runtime/select.go", "hchan.sortkey", "return c.simNumber"), // a select starts its timers in this order
 	replace("internal/runtime/maps/*.go", "typ.Hasher(", "simHash(typ, "),
+	replace("internal/runtime/maps/runtime_fast64.go", "memHash64AES(", "simHash64(typ, "), // the fast paths bypass Hasher
+	replace("internal/runtime/maps/runtime_fast64.go", "memHash64Fallback(", "simHash64(typ, "),
 	begin("internal/runtime/maps/table.go", "table.split", `if hasAddress(typ.Key) { fatal("too many pointers in a simulated map") }`),
 
 	// Nodes learn nothing about the real process.

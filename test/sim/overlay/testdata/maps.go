@@ -14,6 +14,14 @@ func simHash(typ *abi.MapType, key unsafe.Pointer, seed uintptr) uintptr {
 	return typ.Hasher(key, seed)
 }
 
+// simHash64 is simHash for a key of eight bytes.
+func simHash64(typ *abi.MapType, key uint64, seed uintptr) uintptr {
+	if hasAddress(typ.Key) {
+		return 0
+	}
+	return MemHash64(key, seed)
+}
+
 func hasAddress(t *abi.Type) bool {
 	switch t.Kind() {
 	case abi.Pointer, abi.UnsafePointer, abi.Chan, abi.Interface:
