@@ -26,8 +26,8 @@ const undoHelp = `Bring back what a purge, a deletion or a lowered limit has rem
 
 Without an ID, the command lists the bin, newest first: all virtual hosts, unless --vhost names one.
 With an ID, it asks, declares what was deleted, and puts the messages back behind those that the
-queue has now. What finds no room stays in the bin, so you can repeat the command. An expired message
-stays there too, unless its queue has a dead-letter exchange or you name a queue with --to.`
+queue has now. What finds no room stays in the bin, so you can repeat the command. An expired
+message stays there too, unless its queue has a dead-letter exchange or you name a queue with --to.`
 
 // undoPause is the time between two looks at the progress of an undo.
 const undoPause = 500 * time.Millisecond
