@@ -152,7 +152,7 @@ func (s *Store) RecoveredEach(queue uint64, f func([]Entry)) (next uint64) {
 	return next
 }
 
-// DeliveredUpTo returns the highest value passed to Delivered for a queue.
+// DeliveredUpTo returns the highest value passed to Delivered for a queue, among those that the store has written.
 func (s *Store) DeliveredUpTo(queue uint64) uint64 {
 	_, delivered := s.index.progress(queue)
 	return delivered

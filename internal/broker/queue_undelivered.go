@@ -73,12 +73,15 @@ func (q *localQueue) handOnUndelivered(terms map[uint64]mirror.Term) {
 	if q.gone {
 		return
 	}
+	// The store learns of a mark only when it writes its log, so it may not know the latest one yet.
+	marked := max(q.b.store.DeliveredUpTo(q.core.ID()), q.core.Delivered())
 	lastEpoch := uint32(math.MaxUint32) // without replicas, no other node can lead the queue meanwhile
 	if q.leader != nil {
 		terms[q.id] = q.leader.Term()
 		lastEpoch = terms[q.id].Epoch + q.epochsOfARestart()
+		marked = max(marked, q.leader.Horizon())
 	}
-	undelivered := q.core.Undelivered(q.b.store.DeliveredUpTo(q.core.ID()))
+	undelivered := q.core.Undelivered(marked)
 	if len(undelivered) > 0 {
 		record := append(binary.BigEndian.AppendUint32(nil, lastEpoch), undelivered.Pack()...)
 		q.b.store.WriteDefinitions([]store.Change{{Key: undeliveredKey(q.id), Value: record}})
