@@ -83,7 +83,7 @@ var (
 		flaggedAfterRestart, deadLetterHasNoTTL,
 		deadLetterLosesCC, deadLetterIsNew, deadLetterKeepsFailures, oneDeliveryCount, transientHasAMode,
 	}
-	fromLastRelease = []*knownDifference{commitIsAtomic, deadLetterKeepsFailures, requeueOrder, releasesCount}
+	fromLastRelease = []*knownDifference{commitIsAtomic, deadLetterKeepsFailures, requeueOrder, releasesCount, flaggedAfterRestart}
 	inCluster       = []*knownDifference{flaggedAfterRestart}
 )
 
