@@ -112,7 +112,7 @@ func (n *Node) Launch() {
 		"AMQPD_HANDSHAKE_TIMEOUT="+Patience.String()) // matches Dial's timeout
 	n.cmd.Env = append(n.cmd.Env, n.env...)
 	n.cmd.Stderr = n.log
-	n.cmd.SysProcAttr = system.Child()
+	n.cmd.SysProcAttr = system.Freezable()
 	out, err := n.cmd.StdoutPipe()
 	if err != nil {
 		n.t.Fatal(err)

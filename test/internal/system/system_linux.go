@@ -18,6 +18,15 @@ const HasProc = true
 // Child returns the attributes of a process that is killed when the test's process ends.
 func Child() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
+// Freezable is like Child, for a process that a test may suspend, and gives it a process group of its own. In the test's group
+// it would be resumed when the shell that started the tests in the background exits: that orphans the group, and the kernel
+// answers with SIGHUP and SIGCONT.
+func Freezable() *syscall.SysProcAttr {
+	attributes := Child()
+	attributes.Setpgid = true
+	return attributes
+}
+
 // Limit sets a resource limit of another process.
 func Limit(t testing.TB, pid, resource int, most uint64) {
 	t.Helper()

@@ -14,6 +14,9 @@ const HasProc = false
 // Child returns the attributes of a process that a test starts. It outlives a test process that crashes.
 func Child() *syscall.SysProcAttr { return &syscall.SysProcAttr{} }
 
+// Freezable is Child. The process stays in the test's process group, because otherwise it would outlive Ctrl-C.
+func Freezable() *syscall.SysProcAttr { return Child() }
+
 // Limit skips the test.
 func Limit(t testing.TB, _, _ int, _ uint64) {
 	t.Helper()
