@@ -48,21 +48,27 @@ func (a *Auditor) Answered(m *mirror.Leader, node uint8, now int64) {
 	}
 }
 
-// Judges is called before a leader judges a timed wait, and the result afterwards.
+// Judges is called before a leader judges a timed wait, and the result afterwards. A wait that is already late is
+// recorded at once: the leaders of a node share their measurements, so another one may act on this wait's delay
+// before the judgement has returned.
 func (a *Auditor) Judges(m *mirror.Leader, node uint8, now int64) (judged func()) {
 	l := any(m).(leader)
+	p, _ := l.SimPlacement()
 	_, wasLate, wasSlow := l.SimWait(node)
+	if wasLate {
+		s := a.speedOf(node)
+		s.addLate(s.noticed[p.Queue], now)
+	}
 	return func() {
 		began, late, slow := l.SimWait(node)
 		if !late {
 			return
 		}
-		p, _ := l.SimPlacement()
 		s := a.speedOf(node)
 		if !wasLate {
 			s.noticed[p.Queue] = now
+			s.addLate(now, now)
 		}
-		s.addLate(s.noticed[p.Queue], now)
 		switch t := a.termOf(m); {
 		case t == nil || wasSlow || !slow:
 		case now-s.lateFrom < slowAfter && now-began < mirrorTimeout:
