@@ -144,6 +144,11 @@ func TestMarks_AreExactInACluster(t *testing.T) {
 			for _, name := range replicatedOvertaking {
 				nodes[1].Shows("/api/queues/%2F/"+name+"?columns=copies", `"node":"amqpd@n1"[^}]*"in_sync":false`)
 			}
+			// A node that is left alone may never learn that the queues have failed over to it, so it gets them while it has a majority.
+			for _, name := range replicatedOvertaking {
+				nodes[2].Ask("POST", "/api/queues/%2F/"+name+"/actions", `{"action":"lead","node":"amqpd@n3"}`)
+				nodes[2].Shows("/api/queues/%2F/"+name+"?columns=node,messages", `"node":"amqpd@n3"`, `"messages":501`)
+			}
 			nodes[1].Stop()
 			nodes[2].Stop()
 			// Only the node that has stopped last knows what was delivered last. The second would take its queues if it came first.
