@@ -73,7 +73,7 @@ func (q *localQueue) handOnUndelivered(terms map[uint64]mirror.Term) {
 	if q.gone {
 		return
 	}
-	// The store learns of a mark only when it writes its log, so it may not know the latest one yet.
+	// The store learns of a delivery mark only when the log is written, so the queue may have a later mark than the store.
 	marked := max(q.b.store.DeliveredUpTo(q.core.ID()), q.core.Delivered())
 	lastEpoch := uint32(math.MaxUint32) // without replicas, no other node can lead the queue meanwhile
 	if q.leader != nil {
