@@ -98,6 +98,9 @@ func (k *consent) pauseShovel(c *call, args []string) error {
 		return c.orMissing(err, shovels, name)
 	}
 	s := c.awaitShovel(name, func(state string) bool { return state == "paused" })
+	if s.State != "paused" && s.State != "" {
+		return c.report(s, "The shovel %q starts no new work, and is paused when its running work has ended.", name)
+	}
 	return c.report(s, "Paused the shovel %q.", name)
 }
 

@@ -23,7 +23,7 @@ type LinkKind struct {
 	Static []LinkSpec
 	// Run runs a link until ctx ends, and returns once it has closed its connections. It reconnects by
 	// itself. If it returns earlier, the link keeps its status until it is changed or restarted.
-	// context.Cause(ctx) is ErrLinkRemoved if the link is no longer defined.
+	// context.Cause(ctx) is ErrLinkRemoved or ErrLinkChanged if somebody has asked for the end.
 	Run func(ctx context.Context, l *LinkRun)
 	// Orphans, unless nil, returns the queues that links of this kind have declared for themselves, and that
 	// none of those now defined uses. They are deleted.
@@ -53,12 +53,15 @@ type LinkSpec struct {
 	Exclusive bool
 }
 
-// ErrLinkRemoved is the cause of a link's end when its definition is gone.
-var ErrLinkRemoved = errors.New("the link is no longer defined")
+var (
+	// ErrLinkRemoved is the cause of a link's end when its definition is gone.
+	ErrLinkRemoved = errors.New("the link is no longer defined")
+	// ErrLinkChanged is the cause of a run's end when the link is changed, paused or restarted. The next run waits for this run to return.
+	ErrLinkChanged = errors.New("the link was changed or restarted")
+)
 
 // The other causes of a link's end.
 var (
-	errLinkChanged  = errors.New("the link was changed or restarted")
 	errLinkMoved    = errors.New("the link moves to another node")
 	errLinkNoLease  = errors.New("this node has lost contact with its cluster")
 	errLinkShutdown = errors.New("the node stops")

@@ -322,7 +322,7 @@ func (r *Runner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
 	case w == nil:
 		return ErrLinkRemoved
 	case w.Version != l.Version, !errors.Is(w.pause(view), l.pause):
-		return errLinkChanged
+		return ErrLinkChanged
 	case l.record.Epoch != 0 && !l.Exclusive && now.Sub(r.leased) >= linkLeaseTimeout:
 		return errLinkNoLease
 	}

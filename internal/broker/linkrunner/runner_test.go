@@ -122,7 +122,7 @@ func TestLinks_ChangeRestartAndFinish(t *testing.T) {
 			t.Fatal(err)
 		}
 		parttest.Eventually(t, "the record is gone", func() bool { return len(slices.Collect(nodes[0].Node.View().Links())) == 0 })
-		if want := []error{errLinkChanged, errLinkChanged, ErrLinkRemoved}; !slices.Equal(k.causes, want) || len(nodes[0].runner.All()) > 0 {
+		if want := []error{ErrLinkChanged, ErrLinkChanged, ErrLinkRemoved}; !slices.Equal(k.causes, want) || len(nodes[0].runner.All()) > 0 {
 			t.Errorf("the runs ended with %v, and the links are %v", k.causes, nodes[0].runner.All())
 		}
 	})

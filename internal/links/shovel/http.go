@@ -11,6 +11,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/exchange"
 	"amqpd/internal/amqpclient"
+	"amqpd/internal/broker"
 	"amqpd/internal/plumbing/budget"
 	"amqpd/internal/policy"
 	"amqpd/internal/protocol"
@@ -19,8 +20,10 @@ import (
 )
 
 const (
-	// stopGrace is how long a shovel that is told to stop waits for the answers to its requests, so that it doubles no message.
-	stopGrace = time.Second
+	// A shovel that is told to stop waits for the answers to its running requests, because it would otherwise post those messages
+	// again. After an operator's command it waits for operatorGrace. When its node stops or another node takes over, others are
+	// waiting for the shovel, so it waits only for stopGrace.
+	operatorGrace, stopGrace = 30 * time.Second, time.Second
 	// gatePoll is how often a shovel asks whether it may acknowledge again.
 	gatePoll = 50 * time.Millisecond
 	// maxPosting limits the bytes of the messages that a shovel posts at once. A larger message is posted alone.
@@ -75,7 +78,14 @@ func (r *run) postAll(ctx context.Context) error {
 	defer func() {
 		stopAttempts()
 		defer stopRequests()
-		defer time.AfterFunc(stopGrace, stopRequests).Stop()
+		go func() {
+			select {
+			case <-time.After(graceAfter(context.Cause(ctx))):
+			case <-src.Done(): // no message can be acknowledged any more
+			case <-requests.Done():
+			}
+			stopRequests()
+		}()
 		_ = room.Acquire(context.Background(), all) // it waits for the goroutines
 	}()
 	handle := func(d *amqpclient.Delivery) {
@@ -101,6 +111,14 @@ func (r *run) postAll(ctx context.Context) error {
 	case <-src.Done():
 		return fmt.Errorf("source: %w", src.Err())
 	}
+}
+
+// graceAfter returns how long the running requests may go on after a run has ended for a cause.
+func graceAfter(cause error) time.Duration {
+	if errors.Is(cause, broker.ErrLinkChanged) || errors.Is(cause, broker.ErrLinkRemoved) {
+		return operatorGrace
+	}
+	return stopGrace
 }
 
 // settle tells the source what has become of a message. A message that is not settled returns to its queue when the connection

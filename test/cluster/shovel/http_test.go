@@ -1,6 +1,7 @@
 package shovel
 
 import (
+	"bytes"
 	"io"
 	"maps"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 
@@ -85,6 +87,42 @@ func TestHTTP_KeepsAFailingMessageUntilADeadLetterQueueGetsIt(t *testing.T) {
 		return st.DeadLettered == 2 && st.Forwarded == 1 && st.LastAnswer == "204 No Content" && st.Failing.Attempts == 0
 	})
 	s.expect("failed", 0, 2)
+}
+
+// The endpoint takes longer than the second that a shovel waits when its node stops.
+func TestHTTP_AnOperatorsCommandDoublesNoSlowRequest(t *testing.T) {
+	t.Parallel()
+	for name, command := range map[string]func(s site, url string){
+		"pause":   func(s site, _ string) { s.Ask("PUT", pausedShovel+"/pause", "") },
+		"restart": func(s site, _ string) { s.Ask("DELETE", pausedShovel+"/restart", "") },
+		"delete":  func(s site, _ string) { s.Ask("DELETE", pausedShovel, "") },
+		"change":  func(s site, url string) { s.shovel("s", toEndpoint(url, object{"dest-concurrency": 2})) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			arrived, commanded, answered := make(chan struct{}, 2), make(chan struct{}), make(chan bool, 2)
+			endpoint := serveEndpoint(t, func(_ http.ResponseWriter, r *http.Request, _ string) {
+				arrived <- struct{}{}
+				<-commanded
+				time.Sleep(3 * time.Second)
+				answered <- r.Context().Err() == nil
+			})
+			s := startSite(t, allowLoopback...)
+			s.queue("s.in", nil)
+			s.send("", "s.in", 0, 1)
+			s.shovel("s", toEndpoint(endpoint.URL, nil))
+			<-arrived
+			command(s, endpoint.URL)
+			close(commanded)
+			if !<-answered {
+				t.Fatal("the shovel has not waited for the answer")
+			}
+			must.Eventually(t, "the message is acknowledged", func() bool {
+				return bytes.Contains(s.Ask("GET", "/api/queues/%2F/s.in?columns=messages", ""), []byte(`"messages":0`))
+			})
+			must.Equal(t, len(arrived), 0)
+		})
+	}
 }
 
 func TestHTTP_ShowsNoSecretAndLosesNone(t *testing.T) {
