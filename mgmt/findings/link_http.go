@@ -16,7 +16,7 @@ func ofEndpoint(l *Link) *Finding {
 	}
 	if l.Blocked != "" {
 		return kindEndpoint.found(Critical, "The shovel moves no messages: "+l.Blocked,
-			"Its messages wait in the queue, and the shovel keeps trying. Check that the endpoint runs, that this node can reach it, and that it answers within dest-timeout.")
+			"Its messages wait in the queue, and the shovel keeps trying. "+remedyForOutage(l))
 	}
 	attempts, answer := l.Counters["failing_attempts"], l.Details["failing_answer"]
 	if attempts < failingAttempts {
@@ -29,6 +29,19 @@ func ofEndpoint(l *Link) *Finding {
 	return kindFailingMessage.found(Warning, "The endpoint does not accept a message: "+failure,
 		"The shovel keeps trying, and with a concurrency of 1 all later messages wait. Fix the endpoint. Or give the queue a dead-letter queue, "+
 			"and either set a delivery limit or list this status in the shovel's dest-dead-letter-on.")
+}
+
+// remedyForOutage returns the advice for an endpoint that seems to be down. A shovel that posts one message at a time cannot tell
+// an outage from a message that crashes the endpoint, so the advice names the message that has failed for the longest time.
+func remedyForOutage(l *Link) string {
+	if strings.Contains(l.Blocked, "x509:") {
+		return "Check the endpoint's certificate. If a private CA has signed the certificate, name that CA as cacertfile in the setting link-tls."
+	}
+	remedy := "Check that the endpoint runs, that this node can reach it, and that it answers within dest-timeout."
+	if l.Counters["failing_attempts"] >= failingAttempts {
+		remedy += " If the endpoint serves other clients, the message " + quoted(l.Details["failing_message_id"]) + " may crash it or take too long."
+	}
+	return remedy
 }
 
 // remedyForRefusal returns the advice for an answer that is usually about the shovel and not about one message, or else "".

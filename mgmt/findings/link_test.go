@@ -20,6 +20,8 @@ func TestLinks_HTTPShovels(t *testing.T) {
 		{answer: "404 Not Found", attempts: failingAttempts, kind: kindEndpoint, says: "Check the URL"},
 		{answer: "308 Permanent Redirect", attempts: failingAttempts, kind: kindEndpoint, says: "no redirect"},
 		{answer: "503 Service Unavailable", attempts: 1, blocked: "the endpoint is unavailable", kind: kindEndpoint, says: "that the endpoint runs"},
+		{answer: "502 Bad Gateway", attempts: failingAttempts, blocked: "the endpoint is unavailable", kind: kindEndpoint, says: "“m-1” may crash it"},
+		{attempts: failingAttempts, blocked: "cannot connect: x509: certificate signed by unknown authority", kind: kindEndpoint, says: "link-tls"},
 	} {
 		list := ofLinks([]Link{{Blocked: c.blocked, LinkStatus: broker.LinkStatus{
 			Kind: "shovel", Vhost: "/", Name: "hook", State: "running", Counters: map[string]int64{"failing_attempts": c.attempts},
