@@ -27,7 +27,7 @@ func Parse(text []byte) (root *yaml.Node, err error) {
 		case errors.Is(err, io.EOF):
 			return root, nil
 		case err != nil:
-			return nil, &SyntaxError{err}
+			return nil, explain(text, err)
 		case document.Content[0].ShortTag() == "!!null":
 			continue
 		case root != nil:
@@ -43,6 +43,25 @@ func Parse(text []byte) (root *yaml.Node, err error) {
 
 // SyntaxError is an error of the YAML library.
 type SyntaxError struct{ error }
+
+// pasted has what comes into a file with text from a web page or a chat. For these the library names a later line or none.
+var pasted = []struct {
+	pattern *regexp.Regexp
+	advice  string
+}{
+	{regexp.MustCompile("(?m)^```"), "this is the fence of a Markdown code block; remove the line"},
+	{regexp.MustCompile(`(?m)^ *(-|(- )?[\w-]+:)?\x{a0}`), "this line has a no-break space where YAML needs an ordinary space"},
+}
+
+// explain returns the error for a text that the library has refused with err.
+func explain(text []byte, err error) error {
+	for _, p := range pasted {
+		if at := p.pattern.FindIndex(text); at != nil {
+			return fmt.Errorf("line %d: %s", 1+bytes.Count(text[:at[0]], []byte("\n")), p.advice)
+		}
+	}
+	return &SyntaxError{err}
+}
 
 const (
 	// maxAliasBytes limits how much the aliases of a file may add to its size.

@@ -29,6 +29,8 @@ func TestParse_NamesTheLineOfARefusal(t *testing.T) {
 		"password: !s3cret":        "line 1: a value that begins with ! is a YAML tag; put it in quotes",
 		"a: b\n---\nc: d":          "line 2: a second YAML document begins",
 		"a: &a {b: *a}":            "line 1: the alias *a is a part of its own anchor",
+		"```yaml\na: b\n```":       "line 1: this is the fence of a Markdown code block",
+		"a:\n- b:\u00a0c\n  d: e":  "line 2: this line has a no-break space",
 		nested:                     "line 21: the aliases up to here add more than 32 MiB",
 		long:                       "line 40: the aliases up to here add more than 32 MiB",
 	} {
