@@ -5,11 +5,16 @@ import "time"
 // This file decides about the last message that the reader of a pipe has read. That message is acknowledged when the reader
 // comes back for the next one (consume_output.go), but there may be no next one, or the broker may send it only after the
 // acknowledgement, as in a message group.
+//
+// The command cannot ask the broker which is the case. A queue that has ready messages and sends none may also have a delivery
+// rate, or be reading its disk, or the next delivery may be on its way. So the command holds the last message for lastHold. Only
+// when a queue has withheld its ready messages for all that time does the command stop holding, or a group would pass at one
+// message a second.
 
 const (
 	// nextWait is how long the command waits for the next message before it finds out why none comes.
 	nextWait = time.Millisecond
-	// lastHold is how long a reader must outlive the last message of an empty queue for that message to count as taken.
+	// lastHold is how long a reader must outlive a message that no other follows, for that message to count as taken.
 	lastHold = time.Second
 )
 
@@ -42,14 +47,19 @@ func (k *consumer) decideLast() error {
 	case k.isSubscriptionFull():
 		return k.subscribe(k.nextPrefetch())
 	case time.Since(k.last.since) >= lastHold:
+		k.awaitsAcks = k.awaitsAcks || k.isWithholding()
 		return k.output.releaseLast()
-	}
-	ready, _ := k.session.readyMessages(k.queue) // after a failure, the message is held for the full time
-	if ready > 0 && len(k.inbox.ordered) == 0 {
+	case k.awaitsAcks && k.isWithholding():
 		return k.output.releaseLast()
 	}
 	k.last.due = time.After(lastHold)
 	return nil
+}
+
+// isWithholding reports whether the queue has ready messages, of which none has arrived. After a failure it reports false.
+func (k *consumer) isWithholding() bool {
+	ready, _ := k.session.readyMessages(k.queue)
+	return ready > 0 && len(k.inbox.ordered) == 0
 }
 
 // finishOutput waits for the reader to read the last message. That message is acknowledged if --count has asked for it, or if

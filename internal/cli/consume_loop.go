@@ -46,6 +46,7 @@ type consumer struct {
 	acked   int64
 	last    lastMessage
 
+	awaitsAcks bool      // the queue seems to send its next message only after an acknowledgement; see consume_last.go
 	largest    int       // the size of the largest body so far, in bytes
 	resizeAt   time.Time // acknowledgements are not held back for a new prefetch count before this time
 	lastOffset any       // the header x-stream-offset of the last message in the output
@@ -174,12 +175,12 @@ func after(d time.Duration) <-chan time.Time {
 
 // isIdle reports whether the command should end, now that no message has come for the time of --idle. The pause does not
 // count while the broker waits for acknowledgements. If the queue still has messages, the broker may only have stood still
-// for a moment, so it gets the same time once more.
+// for a moment, so it gets the same time once more, and it may be waiting for the acknowledgement of the last message.
 func (k *consumer) isIdle() bool {
 	if len(k.inbox.ordered) > 0 || k.output.awaitsReader() || k.acked < k.output.taken {
 		return false
 	}
-	if k.isStream || k.doubtedAt == k.output.written {
+	if k.isStream || (k.doubtedAt == k.output.written && !k.output.holdsLast()) {
 		return true
 	}
 	k.doubtedAt = k.output.written

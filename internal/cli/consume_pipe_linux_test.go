@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -60,6 +61,24 @@ func TestConsume_AcknowledgesOnlyWhatItsReaderHas(t *testing.T) {
 	}
 }
 
+// A queue with a rate has ready messages and sends none, as a message group does, but it needs no acknowledgement to go on.
+func TestConsume_HoldsTheLastMessageWhileAQueueKeepsToItsRate(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("q", nil, numberLines(1, 50))
+	n.run("", "policy", "set", "slow", "^q$", "max-delivery-rate=20/s")
+	reader, writer := osPipe(t)
+	b := n.inBackground(nil, writer, "consume", "q")
+	scanner := bufio.NewScanner(reader)
+	for range 10 {
+		scanner.Scan()
+	}
+	awaitInput(t, reader)
+	_ = reader.Close()
+	b.expectFailure(t, "the reader of the output has ended")
+	n.api(http.MethodDelete, "/api/policies/%2F/slow", nil, nil) // the rate also applies to the check
+	n.expectBodies("q", strings.Fields(numberLines(10, 50))...)
+}
+
 // awaitInput waits until the command has written something that the reader has not read.
 func awaitInput(t *testing.T, reader *os.File) {
 	for {
@@ -77,17 +96,20 @@ func awaitInput(t *testing.T, reader *os.File) {
 func TestConsume_PassesAGroupThroughAPipe(t *testing.T) {
 	n := startNode(t)
 	n.api(http.MethodPut, "/api/queues/%2F/q", object{"durable": true, "arguments": object{"x-group-by": "account"}}, nil)
-	n.run(numberLines(1, 200), "publish", "q", "--header", "account=a")
-	reader, writer := osPipe(t)
-	b := n.inBackground(nil, writer, "consume", "q", "--count", "200")
-	want := numberLines(1, 200)
-	got := make([]byte, len(want))
-	_, err := io.ReadFull(reader, got)
-	if err != nil || string(got) != want {
-		t.Fatalf("%v: %.200q", err, got)
+	for _, end := range []string{"--count=200", "--idle=300ms"} {
+		n.run(numberLines(1, 200), "publish", "q", "--header", "account=a")
+		reader, writer := osPipe(t)
+		b := n.inBackground(nil, writer, "consume", "q", end)
+		want := numberLines(1, 200)
+		got := make([]byte, len(want))
+		_ = reader.SetReadDeadline(time.Now().Add(time.Minute))
+		_, err := io.ReadFull(reader, got)
+		if err != nil || string(got) != want {
+			t.Fatalf("%s: %v: %.200q", end, err, got)
+		}
+		b.expectSuccess(t)
+		n.expectBodies("q")
 	}
-	b.expectSuccess(t)
-	n.expectBodies("q")
 }
 
 func TestConsume_PassesAllMessagesThroughAPipeInOrder(t *testing.T) {
