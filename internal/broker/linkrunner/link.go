@@ -62,6 +62,7 @@ var (
 
 // The other causes of a link's end.
 var (
+	errLinkHalted   = errors.New("a restore or the closing of the cluster waits for the link to stop")
 	errLinkMoved    = errors.New("the link moves to another node")
 	errLinkNoLease  = errors.New("this node has lost contact with its cluster")
 	errLinkShutdown = errors.New("the node stops")

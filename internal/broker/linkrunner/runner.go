@@ -321,6 +321,8 @@ func (r *Runner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
 	switch {
 	case w == nil:
 		return ErrLinkRemoved
+	case l.pause == nil && (view.Restoring() || view.Closed()):
+		return errLinkHalted
 	case w.Version != l.Version, !errors.Is(w.pause(view), l.pause):
 		return ErrLinkChanged
 	case l.record.Epoch != 0 && !l.Exclusive && now.Sub(r.leased) >= linkLeaseTimeout:

@@ -21,8 +21,8 @@ import (
 
 const (
 	// A shovel that is told to stop waits for the answers to its running requests, because it would otherwise post those messages
-	// again. After an operator's command it waits for operatorGrace. When its node stops or another node takes over, others are
-	// waiting for the shovel, so it waits only for stopGrace.
+	// again. After an operator's command it waits for operatorGrace. A node's stop, a failover, a restore and a switchover
+	// all wait for the shovel, so it then waits only for stopGrace.
 	operatorGrace, stopGrace = 30 * time.Second, time.Second
 	// gatePoll is how often a shovel asks whether it may acknowledge again.
 	gatePoll = 50 * time.Millisecond
