@@ -42,7 +42,9 @@ func (q *localQueue) beginRemoval(reason api.RemovalReason, who Actor, messages,
 	if messages == 0 || !q.usesBin() {
 		return nil
 	}
-	return q.b.bin.Begin(q.binRecord(bin.NewID(), reason, who), bin.Size{Messages: messages, Bodies: bytes})
+	record := q.binRecord(bin.NewID(), reason, who)
+	record.Stale = q.b.state.View().Restoring() // the archive may have the same messages
+	return q.b.bin.Begin(record, bin.Size{Messages: messages, Bodies: bytes})
 }
 
 // inGroup calls write with a group of the store: that of the commit which the batch is part of, or else a new one.

@@ -564,6 +564,72 @@ func TestBin_VhostReturnsWithWhatANodeHadThatWasAway(t *testing.T) {
 	wantEmptyBin(t, nodes...)
 }
 
+func TestBin_UndoOfAVhostGoesOnWhenANodeIsBack(t *testing.T) {
+	t.Parallel()
+	w := &testCluster{binTime: day}
+	nodes := w.settle(t, 3)
+	k := dial(t, nodes[2]).guest()
+	k.durable(1, "q", nil)
+	bodies := fillQueue(k, "q", 10, persistent)
+	k.bye()
+	stop(t, nodes[2])
+	put(t, nodes[0], meta.DeleteVhost{Name: "/"})
+	r := onlyRemoval(t, nodes[0], api.Deleted, 0)
+	done, err := nodes[0].Undo(t.Context(), binUser(nodes[0], "guest"), r.ID, UndoRequest{})
+	if err != nil || len(done.Problems) != 1 {
+		t.Fatalf("while the node is away: %+v, %v", done, err)
+	}
+	nodes[2] = w.open(t, nodes[2].NodeName(), nodes[2].initial.DataDir)
+	eventually(t, "the bin has the virtual host, and the node's messages", func() bool {
+		list, _ := nodes[0].Removals(binUser(nodes[0], "guest"), BinScope{})
+		return len(list) == 2
+	})
+	r.Messages = 10
+	undoAll(t, nodes[0], r, "")
+	wantBodies(t, nodes[0], "q", bodies, 10) // the first undo has declared the queue there
+	wantEmptyBin(t, nodes...)
+}
+
+func TestBin_VhostReturnsWithWhatApplyOwns(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		to              string
+		exists, isOwned bool
+	}{
+		"under its name":     {to: "shop", isOwned: true},
+		"under another name": {to: "other"},
+		"into a new one":     {to: "shop", exists: true},
+	} {
+		b := open(t, Options{BinTime: day})
+		owned := meta.Parameter{Vhost: "shop", Component: meta.ComponentChecked, Name: meta.AppliedPrefix + "git", Value: []byte("{}")}
+		put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "shop"}})
+		put(t, b, meta.PutParameter{Parameter: owned})
+		put(t, b, meta.DeleteVhost{Name: "shop"})
+		r := onlyRemoval(t, b, api.Deleted, 0)
+		if c.exists {
+			put(t, b, meta.PutVhost{Vhost: meta.Vhost{Name: "shop"}})
+		}
+		_, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{Vhost: c.to})
+		_, isOwned := b.state.View().Parameter(c.to, owned.Component, owned.Name)
+		if err != nil || isOwned != c.isOwned {
+			t.Errorf("%s: owned %t, %v", name, isOwned, err)
+		}
+	}
+}
+
+func TestBin_WhatARestoreHasPurgedReturnsAsRedelivered(t *testing.T) {
+	t.Parallel()
+	b := open(t, Options{BinTime: day})
+	k := dial(t, b).guest()
+	k.durable(1, "q", nil)
+	bodies := fillQueue(k, "q", 10, persistent)
+	put(t, b, meta.RecordRestoring(true))
+	call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+	put(t, b, meta.RecordRestoring(false))
+	undoAll(t, b, onlyRemoval(t, b, api.Purged, 10), "")
+	wantBodies(t, b, "q", bodies, 10)
+}
+
 // addTeam creates a virtual host if necessary, and a user with permissions there.
 func addTeam(t *testing.T, b *Broker, p meta.Permission) {
 	t.Helper()

@@ -240,11 +240,12 @@ func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest)
 		return done, amqp.NotFound(0, "vhost '%s' was deleted", vhost)
 	}
 	done = api.Undone{Declared: len(commands), Skipped: skipped, Permissions: r.record.Permissions}
+	silent := r.silentNodes()
 	for _, node := range r.Nodes {
-		b.giveBack(ctx, node, bin.Request{ID: id, Vhost: vhost, Birth: v.Birth, To: to.To}, &done)
+		b.giveBack(ctx, node, bin.Request{ID: id, Vhost: vhost, Birth: v.Birth, To: to.To, IsPartial: silent != ""}, &done)
 	}
 	a.giveBackStrays(ctx, definitions.Strays(), v, &done)
-	if silent := r.silentNodes(); silent != "" {
+	if silent != "" {
 		done.Problems = append(done.Problems, silent)
 	}
 	b.auditBin(u.Who, "bin.undo", r, done.Returned, to.To)

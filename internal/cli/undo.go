@@ -273,7 +273,7 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 		p.effects = append(p.effects, "A failure interrupted the removal, so the bin has only some of its messages.")
 	}
 	if r.Messages > 0 && r.Kind != api.RemovedStream {
-		p.losses = append(p.losses, "Consumers will get these messages, even those that an application has sent again since.")
+		p.losses = append(p.losses, "Consumers will get these messages, even those that an application or a restore has added again since.")
 	}
 	if r.VhostReplaced && vhost == r.Vhost {
 		p.losses = append(p.losses, fmt.Sprintf("The virtual host %q was deleted since, and its name now belongs to a new one, which may have other users. "+

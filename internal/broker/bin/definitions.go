@@ -92,6 +92,11 @@ func DeletedVhost(v *meta.Vhost, before *meta.View) (definitions []byte, permiss
 			commands = append(commands, bind(b))
 		}
 	}
+	for p := range before.Parameters(v.Name) {
+		if p.Component == meta.ComponentChecked && strings.HasPrefix(p.Name, meta.AppliedPrefix) { // what amqpd apply owns
+			commands = append(commands, meta.PutParameter{Parameter: *p})
+		}
+	}
 	for _, l := range v.Limits { // these come last, because a limit may be lower than what the virtual host had
 		commands = append(commands, meta.PutVhostLimit{Vhost: v.Name, Limit: l})
 	}
@@ -162,6 +167,8 @@ func declaredIn(vhost string, c meta.Command) meta.Command {
 	case meta.PutExchange:
 		c.Exchange.Vhost = vhost
 		return c
+	case meta.PutParameter: // a file for amqpd apply names its virtual hosts, so it owns nothing under another name
+		return c
 	}
 	b, _ := BindingOf(c)
 	b.Vhost = vhost
@@ -203,6 +210,8 @@ func (m *missing) isNeeded(c meta.Command) bool {
 	case meta.PutVhostLimit:
 		_, exists := m.view.Vhost(c.Vhost)
 		return !exists && m.isFirst("limit", c.Limit.Name)
+	case meta.PutParameter: // a virtual host that exists already may be another team's, whose queues apply must not prune
+		return m.declared[[2]string{"vhost", c.Parameter.Vhost}] && m.isFirst("parameter", c.Parameter.Name)
 	case meta.PutQueue:
 		return m.isFirst("queue", c.Queue.Name) && m.needsQueue(&c.Queue)
 	case meta.PutExchange:

@@ -59,6 +59,9 @@ type Request struct {
 	Birth uint64
 	To    string // the queue that gets the messages, or "" for those that they came from
 	From  Cursor
+	// IsPartial means that a node which did not answer may have more of the removal. The definitions then stay in the bin, because
+	// only they know the queues of that node's messages.
+	IsPartial bool
 }
 
 // Cursor is how far the undo has come on one node. The zero value is the beginning.
@@ -182,7 +185,8 @@ func (u *undo) giveUp(p *part, problem string) {
 func (u *undo) finish(p *part) {
 	u.b.mu.Lock()
 	defer u.b.mu.Unlock()
-	p.undone = p.undone || u.request.To == "" || p.Kind == api.RemovedStream // the record of a stream goes with its replica
+	isWhole := u.request.To == "" && !u.request.IsPartial
+	p.undone = p.undone || isWhole || p.Kind == api.RemovedStream // the record of a stream goes with its replica
 	if p.of.dropped && !slices.Contains(u.result.Problems, leftMeanwhile) {
 		u.result.Problems = append(u.result.Problems, leftMeanwhile)
 	}

@@ -76,7 +76,8 @@ type Record struct {
 	InVhost bool `json:",omitempty"`
 	// Durable means that the object would have survived a restart, so its deletion is worth keeping even without messages.
 	Durable bool `json:",omitempty"`
-	// Stale means that another node may have delivered or kept the same messages, so they return flagged as redelivered.
+	// Stale means that another node may have delivered or kept the same messages, or that a restore may have loaded them again.
+	// They return flagged as redelivered.
 	Stale bool `json:",omitempty"`
 
 	// Replica is the store's number of a deleted stream's replica, or 0 if the stream never had a message.
