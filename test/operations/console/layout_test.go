@@ -211,3 +211,20 @@ func TestLayout_LongNames(t *testing.T) {
 	p.press("checkout")
 	p.fits("long-connection", "Channels")
 }
+
+// On a phone, the button that removes a limit, a permission or an upstream is in sight.
+func TestLayout_Settings(t *testing.T) {
+	const vhost, pattern = "billing-production", `^(orders|invoices|payments)\.(created|paid|refunded)\.`
+	n := start(t)
+	n.must(http.MethodPut, at("vhosts", vhost), map[string]any{})
+	n.must(http.MethodPut, at("vhost-limits", vhost, "max-stored-bytes"), map[string]any{"value": 1 << 30})
+	n.must(http.MethodPut, at("permissions", vhost, "guest"), map[string]any{"configure": pattern, "write": pattern, "read": pattern})
+	n.must(http.MethodPut, at("parameters", "federation-upstream", vhost, "eu-west"), map[string]any{"value": map[string]any{"uri": "amqp://" + n.Addr + "/" + vhost}})
+	p := n.asGuest()
+	p.visit("limits")
+	p.fits("limits", `"Virtual host limits"`)
+	p.visit("users", "guest")
+	p.fits("permissions", "Permissions")
+	p.visit("links")
+	p.fits("upstreams", `"All upstreams"`)
+}

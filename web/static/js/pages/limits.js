@@ -98,7 +98,7 @@ function Kind({ kind }) {
   return html`
     <${Card} title=${k.title}>
       <${Loaded} poll=${poll}>${() => html`
-        <${SmallTable} label=${k.title} columns=${columns} rows=${rows} keyOf=${(r) => `${r.of} ${r.name}`}
+        <${SmallTable} label=${k.title} columns=${columns} rows=${rows} keyOf=${(r) => `${r.of} ${r.name}`} stacks
           empty=${html`<${Empty} title="No limits set">Limits of the nodes, and ${kind === 'vhost' ? 'of users' : 'of virtual hosts'}, still apply.<//>`} />`}<//>
       ${may.administer() && html`<${SetLimit} kind=${kind} k=${k} rows=${poll.data && rows} />`}
     <//>`;

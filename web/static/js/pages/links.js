@@ -164,7 +164,7 @@ function Upstreams({ vhost }) {
   const columns = [
     { id: 'name', label: 'Upstream', by: (u) => u.name, cell: (u) => html`<span class="clip">${u.name}</span>` },
     several && { id: 'vhost', label: 'Virtual host', by: (u) => u.vhost, cell: (u) => u.vhost },
-    { id: 'uri', label: 'Broker', cell: (u) => html`<span class="clip">${[u.value?.uri ?? []].flat().map(withoutLogin).join(', ')}</span>` },
+    { id: 'uri', label: 'Broker', cell: (u) => html`<span class="clip wrapped">${[u.value?.uri ?? []].flat().map(withoutLogin).join(', ')}</span>` },
     {
       id: 'act', label: '', act: true,
       cell: (u) => html`<button type="button" class="btn danger small" aria-label=${`Delete upstream ${u.name}`} onClick=${() => remove(u)}>Delete</button>`,
@@ -173,7 +173,7 @@ function Upstreams({ vhost }) {
   return html`
     <${Card} title="Federation upstreams" flush>
       <${Loaded} poll=${poll}>${(list) => html`
-        <${SmallTable} label="All upstreams" columns=${columns} rows=${list} keyOf=${(u) => JSON.stringify([u.vhost, u.name])}
+        <${SmallTable} label="All upstreams" columns=${columns} rows=${list} keyOf=${(u) => JSON.stringify([u.vhost, u.name])} stacks
           empty=${html`<${Empty} title="No upstreams">An upstream is a broker that federated exchanges and queues get messages from.<//>`} />`}<//>
     <//>`;
 }

@@ -14,7 +14,7 @@ import { confirm, say } from './dialog.js';
 import { useVhosts, useNames } from './choices.js';
 
 const nothing = html`<span class="muted">nothing</span>`;
-const pattern = (key, label) => ({ id: key, label, cell: (p) => (p[key] === '' ? nothing : html`<code class="clip">${p[key]}</code>`) });
+const pattern = (key, label) => ({ id: key, label, cell: (p) => (p[key] === '' ? nothing : html`<code class="clip wrapped">${p[key]}</code>`) });
 const patterns = [pattern('configure', 'Configure'), pattern('write', 'Write'), pattern('read', 'Read')];
 const action = (run) => ({
   id: 'act', label: '', act: true, cell: (p) => html`<button type="button" class="btn danger small" onClick=${() => run(p)}>Clear</button>`,
@@ -50,14 +50,14 @@ export function Permissions({ of, name }) {
   return html`
     <${Fold} id=${`${of}.permissions`} title="Permissions" count=${poll.data?.length}>
       <${Loaded} poll=${poll}>${(rows) => html`
-        <${SmallTable} label="Permissions" columns=${[subject(of), ...patterns, action(clear)]} rows=${rows}
+        <${SmallTable} label="Permissions" columns=${[subject(of), ...patterns, action(clear)]} rows=${rows} stacks
           keyOf=${(p) => `${p.user} ${p.vhost}`} empty=${none} />`}<//>
       <${SetPermission} of=${of} name=${name} rows=${poll.data} />
     <//>
     <${Fold} id=${`${of}.topic`} title="Topic permissions" count=${topic.data?.length} open=${false}>
       <p class="muted prose">They restrict the routing keys allowed on a topic exchange. Without an entry, all keys are allowed.</p>
       <${Loaded} poll=${topic}>${(rows) => html`
-        <${SmallTable} label="Topic permissions" columns=${[subject(of), exchange, ...patterns.slice(1), action(clearTopic)]} rows=${rows}
+        <${SmallTable} label="Topic permissions" columns=${[subject(of), exchange, ...patterns.slice(1), action(clearTopic)]} rows=${rows} stacks
           keyOf=${(p) => `${p.user} ${p.vhost} ${p.exchange}`} empty=${html`<p class="muted">None are set.</p>`} />`}<//>
       <${SetTopic} of=${of} name=${name} rows=${topic.data} />
     <//>`;
