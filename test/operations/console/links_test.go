@@ -156,3 +156,14 @@ func TestLinks_FormsHideAndKeepStoredPasswords(t *testing.T) {
 		t.Errorf("the upstream is %v", stored.Value)
 	}
 }
+
+func TestLinks_ARefusalReadsAsOneSentence(t *testing.T) {
+	p := start(t).asGuest()
+	p.expect("400")
+	p.visit("links")
+	p.fold("Add an upstream")
+	p.fill("Upstream name", "eu-west")
+	p.fill("Upstream URI", "eu-west")
+	p.press("Add upstream")
+	p.says("“Validation failed: uri is not a valid URI: it does not begin with amqp:// or amqps://”")
+}

@@ -116,7 +116,8 @@ function reasonOf(text) {
     return text.slice(0, 300);
   }
   if (Array.isArray(reason)) return words(reason);
-  return unescape(typeof reason === 'string' ? reason : JSON.stringify(reason));
+  const plain = unescape(typeof reason === 'string' ? reason : JSON.stringify(reason));
+  return plain.trim().replace(/^Validation failed\n+/, 'Validation failed: '); // a page shows no line breaks
 }
 
 /** Turns an Erlang term into text. Its strings are lists of bytes, at any depth. @param {*} term @returns {string} */
