@@ -167,3 +167,16 @@ func TestLinks_ARefusalReadsAsOneSentence(t *testing.T) {
 	p.press("Add upstream")
 	p.says("“Validation failed: uri is not a valid URI: it does not begin with amqp:// or amqps://”")
 }
+
+func TestLinks_TheButtonsFitBesideAVirtualHostAndAnError(t *testing.T) {
+	const vhost = "billing-production"
+	n := start(t)
+	n.must(http.MethodPut, at("vhosts", vhost), map[string]any{})
+	n.must(http.MethodPut, at("parameters", "shovel", vhost, "archive"), map[string]any{"value": map[string]any{
+		"src-uri": "amqp:///" + vhost, "src-queue": "missing", "src-predeclared": true, "dest-uri": "amqp:///" + vhost, "dest-queue": "archive",
+	}})
+	p := n.asGuest()
+	p.visit("links")
+	p.says("no queue 'missing'")
+	p.fits("links-vhost", `"All links"`)
+}
