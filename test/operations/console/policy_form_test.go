@@ -73,3 +73,11 @@ func TestPolicies_DoubleClickOnDeleteAsksOnce(t *testing.T) {
 		t.Errorf("the console asked for the preview %d times", times)
 	}
 }
+
+// "Dead letter strategy" has the letters of "rate" too.
+func TestPolicyForm_SearchPrefersTheBeginningsOfWords(t *testing.T) {
+	p := start(t).asGuest()
+	p.visit("policies")
+	p.fill("Add a setting", "rate")
+	p.until("a rate to be offered first", "document.querySelector('.key-search [aria-selected=true] code')?.textContent.endsWith('-rate') === true")
+}

@@ -1,12 +1,15 @@
 /** A field that finds an argument or a policy key. It is one stop for the Tab key, however many it offers. */
 import { html, useState, useLayoutEffect, useId } from '../core/dom.js';
 
-// matching returns the keys that have all words of the text: first by their whole name, then by a part, then by their description.
+// matching returns the keys that have all words of the text: first by their whole name, then by the beginnings of its words, then by a part,
+// then by their description.
 function matching(keys, text) {
   const wanted = text.toLowerCase();
   const hasAll = (words) => wanted.split(/\s+/).every((word) => words.toLowerCase().includes(word));
+  const beginsAll = (words) => wanted.split(/\s+/).every((word) => words.toLowerCase().split(/[\s_-]/).some((own) => own.startsWith(word)));
   return [...new Set([
     ...keys.filter((k) => k.name === wanted || k.label.toLowerCase() === wanted),
+    ...keys.filter((k) => beginsAll(`${k.label} ${k.name}`)),
     ...keys.filter((k) => hasAll(`${k.label} ${k.name}`)),
     ...keys.filter((k) => hasAll(`${k.label} ${k.name} ${k.group ?? ''} ${k.doc}`)),
   ])];
