@@ -50,7 +50,7 @@ function Download({ options }) {
   return html`
     <${Card} title="Export" lead="The file contains password hashes: store it securely. RabbitMQ cannot check those that amqpd has made with PBKDF2.">
       <${Form} send=${send} button="Download broker definitions" label="Export definitions">
-        <${Field} label="File name" value=${f.name} set=${on('name')} placeholder=${suggestion} />
+        <${Field} label="File name" value=${f.name} set=${on('name')} placeholder=${suggestion} wide />
         <${Select} label="Virtual host" value=${f.vhost} set=${on('vhost')} options=${options} />
       <//>
       ${lockedOut.length > 0 && html`<${Note} tone="warn">Importing this file into RabbitMQ locks out ${lockedOut.join(', ')}.
@@ -124,7 +124,7 @@ function Upload({ options }) {
   return html`
     <${Card} title="Import" lead="A file from amqpd or RabbitMQ. Nothing is removed.">
       <${Form} send=${send} button="Upload broker definitions" label="Import definitions" disabled=${!file}>
-        <div class="field">
+        <div class="field wide">
           <label for="definitions-file">File</label>
           <input id="definitions-file" ref=${input} type="file" accept=".json,application/json" onChange=${choose} />
         </div>
