@@ -14,6 +14,9 @@ func TestStandby_Card(t *testing.T) {
 	p.says("Standby on dr1")
 	p.says("4 s old when reported")
 
+	n.Ask("PUT", "/api/standbys/ID1", `{`+fields+`,"ended":true}`)
+	p.says("none at the last report")
+
 	n.Ask("PUT", "/api/standbys/ID1", `{`+fields+`,"ended":true,"error":"no space left on device","behind":[{"vhost":"/","name":"orders","lacking":7}]}`)
 	p.visit("cluster")
 	p.says("orders lacks 7 messages")

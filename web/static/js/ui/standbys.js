@@ -27,7 +27,8 @@ function behind(s) {
     ...(s.stale ?? []).map((q) => `${named(q)} has an old copy, as its node is down`),
     ...(s.more_queues ? [`and ${plural(s.more_queues, 'more queue')}`] : []),
   ];
-  return queues.length === 0 ? 'none' : html`<ul class="bullets">${queues.map((text) => html`<li>${text}</li>`)}</ul>`;
+  if (queues.length === 0) return isGone(s) ? 'none at the last report' : 'none';
+  return html`<ul class="bullets">${queues.map((text) => html`<li>${text}</li>`)}</ul>`;
 }
 
 const forget = (s) => confirm({
