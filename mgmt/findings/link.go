@@ -43,5 +43,6 @@ func ofStoppedLink(l *Link) *Finding {
 		return kindShovelPaused.found(Warning, "The shovel is paused", "Its messages wait at the source. Resume it on the page Links, or with amqpd shovel resume.")
 	}
 	noun := either(l.Kind == "shovel", "shovel", "federation link")
+	trouble = strings.TrimSuffix(trouble, ".") // whoever shows a summary adds the full stop
 	return kindLink.found(Critical, "The "+noun+" moves no messages: "+trouble, "Its messages wait at the source.")
 }
