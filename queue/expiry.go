@@ -76,6 +76,18 @@ func (q *Queue) Touch(now int64) { q.idleSince = now }
 // IdleSince returns the time from which x-expires counts.
 func (q *Queue) IdleSince() int64 { return q.idleSince }
 
+// LastArrivalBefore returns when the newest message before a sequence number has arrived, going by its deadline and the queue's
+// TTL. It returns 0 if there is no such message, or the queue does not dead-letter by a TTL of its own.
+func (q *Queue) LastArrivalBefore(seq uint64) int64 {
+	if seq <= 1 || q.rules.ttl < 0 || !q.rules.deadLetter {
+		return 0
+	}
+	for e := range q.BrowseBack(seq - 1) {
+		return max(e.Expiry-q.rules.ttl, 0)
+	}
+	return 0
+}
+
 // Tick ends the waits that are due, forgets old keys, removes expired messages from the heads, continues
 // the work of earlier steps, and sets fx.Delete if the queue has been unused for longer than
 // x-expires. It must be called at Deadline and may be called at any time. It sets

@@ -91,6 +91,31 @@ func TestClock_AStartTimeHoldsAfterTheTimersAreCorrected(t *testing.T) {
 	}
 }
 
+// A node that crashes and starts with a wrong wall clock continues from the time that it has last recorded.
+func TestClock_ADelayQueueOutlastsItsJobsWhenTheTimersAreBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := open(t, Options{})
+		k := dial(t, b).guest()
+		k.durable(1, "jobs", nil)
+		k.durable(1, "delay", amqp.Table{
+			{Key: "x-message-ttl", Value: amqp.Long(5_000)}, {Key: "x-expires", Value: amqp.Long(15_000)},
+			{Key: "x-dead-letter-exchange", Value: amqp.LongStr("")}, {Key: "x-dead-letter-routing-key", Value: amqp.LongStr("jobs")},
+		})
+		bodies := fillQueue(k, "delay", 3, persistent)
+		k.bye()
+		stop(t, b)
+		steady.Process{}.Step(-time.Minute)
+		defer steady.Process{}.Step(time.Minute)
+		b = open(t, Options{DataDir: b.initial.DataDir})
+		time.Sleep(2 * time.Minute)
+		wantBodies(t, b, "jobs", bodies, 0)
+		if _, exists := b.state.View().Queue("/", "delay"); exists {
+			t.Error("the delay queue has not expired")
+		}
+		stop(t, b)
+	})
+}
+
 func TestClock_AStreamAgesByElapsedTime(t *testing.T) {
 	withWrongTimers(t, func(t *testing.T) {
 		timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {

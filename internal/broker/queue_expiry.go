@@ -11,6 +11,10 @@ import (
 
 // A queue with x-expires is deleted when it has been unused for that long. The time starts again whenever the queue may have
 // been out of its clients' reach: after a start, a takeover, a consumer's lost node, and a disruption (package peer).
+//
+// After a start with a wrong wall clock, the node's timers may be behind those that gave its messages their deadlines (package
+// timebase). A delay queue would then expire before its jobs are due. So the time also counts from the arrival of the last
+// inherited message. With right timers, that arrival is before the start or the takeover, and changes nothing.
 
 // expired collects the queues whose x-expires has passed, until they are deleted.
 type expired struct {
@@ -45,11 +49,12 @@ func (b *Broker) deleteExpired(t *batch) {
 		return
 	}
 	for some := range slices.Chunk(queues, peer.CommandsPerProposal) {
+		disrupted := int64(0)
 		if last := b.node.LastDisruption(); !last.IsZero() {
-			at := b.clock() - time.Since(last).Milliseconds()
-			for _, q := range some {
-				q.restartIdleTime(at)
-			}
+			disrupted = b.clock() - time.Since(last).Milliseconds()
+		}
+		for _, q := range some {
+			q.restartIdleTime(disrupted)
 		}
 		todo, unmet, again := b.proposeDeleteAll(some, t, condition{idle: true, reason: undelivered.QueueExpired})
 		for _, q := range append(unmet, again...) {
@@ -74,11 +79,11 @@ func (q *localQueue) revive(now int64) {
 	}
 }
 
-// restartIdleTime makes x-expires count from the given time at the earliest.
+// restartIdleTime makes x-expires count from the given time at the earliest, and not from before an inherited message has arrived.
 func (q *localQueue) restartIdleTime(at int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if !q.gone {
-		q.core.Touch(max(at, q.core.IdleSince()))
+		q.core.Touch(max(at, q.core.IdleSince(), q.core.LastArrivalBefore(q.inheritedBefore)))
 	}
 }
