@@ -69,7 +69,7 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"takeover|claim", "moving,single-active", "handover"},
 	{"^term-", "quorum,requeued", "abdications,short-parts,backlog"},
 	{"stale|resend|repeats", queues, failovers},
-	{"lease", "mirrored,moving,priorities", "isolate,backlog"},
+	{"lease", "mirrored,rated,fair", "isolate"}, // a rate leaves the isolated leader a backlog to deliver
 	{"", queues, ""},
 }
 
