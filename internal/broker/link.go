@@ -37,11 +37,8 @@ const (
 	LinkPaused   = linkrunner.LinkPaused   // it waits for the end of a restore, or for the operator
 )
 
-// The causes of a link's end that somebody has asked for.
-var (
-	ErrLinkRemoved = linkrunner.ErrLinkRemoved // its definition is gone
-	ErrLinkChanged = linkrunner.ErrLinkChanged // it is changed, paused or restarted
-)
+// ErrLinkRemoved is the cause of a link's end when its definition is gone.
+var ErrLinkRemoved = linkrunner.ErrLinkRemoved
 
 // LocalVhosts returns the virtual hosts of this cluster that a link's parameter enters without a password.
 func LocalVhosts(p *meta.Parameter) []string { return linkrunner.LocalVhosts(p) }

@@ -23,7 +23,7 @@ type LinkKind struct {
 	Static []LinkSpec
 	// Run runs a link until ctx ends, and returns once it has closed its connections. It reconnects by
 	// itself. If it returns earlier, the link keeps its status until it is changed or restarted.
-	// context.Cause(ctx) is ErrLinkRemoved or ErrLinkChanged if somebody has asked for the end.
+	// context.Cause(ctx) is ErrLinkRemoved if the link is no longer defined.
 	Run func(ctx context.Context, l *LinkRun)
 	// Orphans, unless nil, returns the queues that links of this kind have declared for themselves, and that
 	// none of those now defined uses. They are deleted.
@@ -53,16 +53,12 @@ type LinkSpec struct {
 	Exclusive bool
 }
 
-var (
-	// ErrLinkRemoved is the cause of a link's end when its definition is gone.
-	ErrLinkRemoved = errors.New("the link is no longer defined")
-	// ErrLinkChanged is the cause of a run's end when the link is changed, paused or restarted. The next run waits for this run to return.
-	ErrLinkChanged = errors.New("the link was changed or restarted")
-)
+// ErrLinkRemoved is the cause of a link's end when its definition is gone.
+var ErrLinkRemoved = errors.New("the link is no longer defined")
 
 // The other causes of a link's end.
 var (
-	errLinkHalted   = errors.New("a restore or the closing of the cluster waits for the link to stop")
+	errLinkChanged  = errors.New("the link was changed or restarted")
 	errLinkMoved    = errors.New("the link moves to another node")
 	errLinkNoLease  = errors.New("this node has lost contact with its cluster")
 	errLinkShutdown = errors.New("the node stops")
@@ -82,6 +78,8 @@ type LinkRun struct {
 	pause  error     // why the run does nothing, or nil
 	ctx    context.Context
 	end    context.CancelCauseFunc
+	urgent context.Context // see Urgent
+	hurry  context.CancelFunc
 
 	mu       sync.Mutex
 	status   LinkStatus        // guarded by mu
@@ -94,6 +92,10 @@ func (l *LinkRun) Leased() bool {
 	// The lease comes first: with it, the view has any fence of this process and what followed from it.
 	return l.record.Epoch == 0 || l.runner.node.HoldsLease() && l.runner.node.View().Owns(l.record)
 }
+
+// Urgent is closed when the run has been ended and more than the link itself waits for the run to return: the node's stop, the link's
+// next owner, a restore or the closing of the cluster. After an operator's pause, change or deletion, a run may otherwise take its time.
+func (l *LinkRun) Urgent() <-chan struct{} { return l.urgent.Done() }
 
 // MayAcknowledge reports whether the link may remove from its source what its destination has confirmed so far.
 // During a backup's snapshots it may not, or a message could be in the snapshot of neither.

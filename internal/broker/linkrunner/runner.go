@@ -250,6 +250,9 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	for key, l := range r.runs {
 		if cause := r.causeToEnd(view, l, now); cause != nil {
 			l.end(cause)
+			if errors.Is(cause, errLinkMoved) || errors.Is(cause, errLinkNoLease) || view.Restoring() || view.Closed() {
+				l.hurry()
+			}
 		}
 		// A run with a record stays listed until that is released, so that its epoch is not used twice.
 		if l.over() && !view.Owns(l.record) {
@@ -321,10 +324,8 @@ func (r *Runner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
 	switch {
 	case w == nil:
 		return ErrLinkRemoved
-	case l.pause == nil && (view.Restoring() || view.Closed()):
-		return errLinkHalted
 	case w.Version != l.Version, !errors.Is(w.pause(view), l.pause):
-		return ErrLinkChanged
+		return errLinkChanged
 	case l.record.Epoch != 0 && !l.Exclusive && now.Sub(r.leased) >= linkLeaseTimeout:
 		return errLinkNoLease
 	}
@@ -371,6 +372,7 @@ func (r *Runner) start(key linkKey, w *wantedLink, record meta.Link, pause error
 	}
 	l.status.Node, l.status.Since = r.node.Name(), time.Now()
 	l.ctx, l.end = context.WithCancelCause(context.Background())
+	l.urgent, l.hurry = context.WithCancel(context.Background())
 	r.runs[key] = l
 	r.running.Go(func() {
 		if pause == nil {
@@ -401,6 +403,7 @@ func (r *Runner) Stop(ctx context.Context) {
 	r.mu.Lock()
 	for _, l := range r.runs {
 		l.end(errLinkShutdown)
+		l.hurry()
 	}
 	r.mu.Unlock()
 	ended := make(chan struct{})

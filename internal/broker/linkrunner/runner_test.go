@@ -72,6 +72,9 @@ func (k *testLinks) run(ctx context.Context, l *LinkRun) {
 	k.mu.Unlock()
 	l.SetState("running", nil)
 	<-ctx.Done()
+	if l.Name == "slow" {
+		<-l.Urgent()
+	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.runs, k.causes = slices.DeleteFunc(k.runs, func(r *LinkRun) bool { return r == l }), append(k.causes, context.Cause(ctx))
@@ -102,6 +105,28 @@ func putTestLink(name, value string) meta.Command {
 	return meta.PutParameter{Parameter: meta.Parameter{Vhost: "/", Component: "test", Name: name, Value: []byte(value)}}
 }
 
+// A run that an operator has ended may take its time, until something else needs it to return.
+func TestLinks_ASlowEndBecomesUrgent(t *testing.T) {
+	for name, need := range map[string]func(*testing.T, *testLinks, *fakeHost){
+		"a restore": func(_ *testing.T, k *testLinks, h *fakeHost) { k.apply(h, meta.RecordRestoring(true)) },
+		"a stop":    func(t *testing.T, _ *testLinks, h *fakeHost) { h.runner.Stop(t.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLinks(t, 1, func(t *testing.T, k *testLinks, nodes []*fakeHost) {
+				k.apply(nodes[0], putTestLink("slow", "1"))
+				first := k.await(1, anyRun)[0]
+				k.apply(nodes[0], putTestLink("slow", "2"))
+				time.Sleep(time.Minute)
+				if first.ctx.Err() == nil || k.await(1, anyRun)[0] != first {
+					t.Fatal("the changed link's run was not ended, or was not waited for")
+				}
+				need(t, k, nodes[0])
+				k.await(0, anyRun)
+			})
+		})
+	}
+}
+
 func TestLinks_ChangeRestartAndFinish(t *testing.T) {
 	withLinks(t, 2, func(t *testing.T, k *testLinks, nodes []*fakeHost) {
 		k.apply(nodes[1], meta.PutQueue{Queue: meta.Queue{Vhost: "/", Name: "l", Durable: true, Kind: "classic", Home: nodes[1].Node.ID()}}, putTestLink("l", "1"))
@@ -122,7 +147,7 @@ func TestLinks_ChangeRestartAndFinish(t *testing.T) {
 			t.Fatal(err)
 		}
 		parttest.Eventually(t, "the record is gone", func() bool { return len(slices.Collect(nodes[0].Node.View().Links())) == 0 })
-		if want := []error{ErrLinkChanged, ErrLinkChanged, ErrLinkRemoved}; !slices.Equal(k.causes, want) || len(nodes[0].runner.All()) > 0 {
+		if want := []error{errLinkChanged, errLinkChanged, ErrLinkRemoved}; !slices.Equal(k.causes, want) || len(nodes[0].runner.All()) > 0 {
 			t.Errorf("the runs ended with %v, and the links are %v", k.causes, nodes[0].runner.All())
 		}
 	})

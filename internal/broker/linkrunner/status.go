@@ -173,7 +173,7 @@ func (r *Runner) restartLocalLink(s LinkStatus) bool {
 	defer r.mu.Unlock()
 	l := r.runs[s.key()]
 	if l != nil {
-		l.end(ErrLinkChanged)
+		l.end(errLinkChanged)
 		r.wake()
 	}
 	return l != nil

@@ -11,7 +11,6 @@ import (
 	"amqpd/amqp"
 	"amqpd/exchange"
 	"amqpd/internal/amqpclient"
-	"amqpd/internal/broker"
 	"amqpd/internal/plumbing/budget"
 	"amqpd/internal/policy"
 	"amqpd/internal/protocol"
@@ -20,9 +19,8 @@ import (
 )
 
 const (
-	// A shovel that is told to stop waits for the answers to its running requests, because it would otherwise post those messages
-	// again. After an operator's command it waits for operatorGrace. A node's stop, a failover, a restore and a switchover
-	// all wait for the shovel, so it then waits only for stopGrace.
+	// A shovel that is told to stop waits up to operatorGrace for the answers to its running requests, because it would otherwise post
+	// those messages again. Once others are waiting for the shovel (LinkRun.Urgent), it waits only for stopGrace more.
 	operatorGrace, stopGrace = 30 * time.Second, time.Second
 	// gatePoll is how often a shovel asks whether it may acknowledge again.
 	gatePoll = 50 * time.Millisecond
@@ -79,11 +77,7 @@ func (r *run) postAll(ctx context.Context) error {
 		stopAttempts()
 		defer stopRequests()
 		go func() {
-			select {
-			case <-time.After(graceAfter(context.Cause(ctx))):
-			case <-src.Done(): // no message can be acknowledged any more
-			case <-requests.Done():
-			}
+			r.awaitEndOfGrace(requests, src)
 			stopRequests()
 		}()
 		_ = room.Acquire(context.Background(), all) // it waits for the goroutines
@@ -113,12 +107,15 @@ func (r *run) postAll(ctx context.Context) error {
 	}
 }
 
-// graceAfter returns how long the running requests may go on after a run has ended for a cause.
-func graceAfter(cause error) time.Duration {
-	if errors.Is(cause, broker.ErrLinkChanged) || errors.Is(cause, broker.ErrLinkRemoved) {
-		return operatorGrace
+// awaitEndOfGrace returns when a shovel that is stopping must give up its running requests, or when ctx ends.
+func (r *run) awaitEndOfGrace(ctx context.Context, src *amqpclient.Conn) {
+	select {
+	case <-time.After(operatorGrace):
+	case <-r.l.Urgent():
+		sleep(ctx, stopGrace)
+	case <-src.Done(): // no message can be acknowledged any more
+	case <-ctx.Done():
 	}
-	return stopGrace
 }
 
 // settle tells the source what has become of a message. A message that is not settled returns to its queue when the connection
