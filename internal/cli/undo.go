@@ -277,7 +277,7 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	}
 	if r.VhostReplaced && vhost == r.Vhost {
 		p.losses = append(p.losses, fmt.Sprintf("The virtual host %q was deleted since, and its name now belongs to a new one, which may have other users. "+
-			"To keep the messages from those, name another virtual host with --vhost.", r.Vhost))
+			"To keep the messages from those, name another virtual host with --vhost. If an earlier undo has created it, go on.", r.Vhost))
 	}
 	if r.Reason == api.Undefined {
 		p.losses = append(p.losses, "If the "+string(r.Kind)+" had replicas, this may be a stale copy of messages that were consumed, or that another removal has too.")
