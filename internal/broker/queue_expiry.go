@@ -14,7 +14,8 @@ import (
 //
 // After a start with a wrong wall clock, the node's timers may be behind those that gave its messages their deadlines (package
 // timebase). A delay queue would then expire before its jobs are due. So the time also counts from the arrival of the last
-// inherited message. With right timers, that arrival is before the start or the takeover, and changes nothing.
+// inherited message. With right timers, that arrival is before the start or the takeover. Only if a policy has lowered the TTL
+// since does the arrival seem later, and the queue then stays until its old jobs are due.
 
 // expired collects the queues whose x-expires has passed, until they are deleted.
 type expired struct {
