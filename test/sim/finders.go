@@ -50,7 +50,8 @@ func find(dir string, m overlay.Mutant) (o outcome) {
 	test := func(mutant string) ([]byte, error) {
 		cmd := exec.Command(filepath.Join(dir, filepath.Base(m.Package)+".test"),
 			"-test.run=^"+m.Test+"$", "-test.failfast", "-test.timeout=3m")
-		cmd.Dir, cmd.Env = m.Package, append(os.Environ(), overlay.MutantVariable+"="+mutant)
+		// The library rapid would save the mutant's failure in the source tree, and replay it in every later run.
+		cmd.Dir, cmd.Env = m.Package, append(os.Environ(), overlay.MutantVariable+"="+mutant, "RAPID_NOFAILFILE=true")
 		return cmd.CombinedOutput()
 	}
 	o.mutant = m.Name
