@@ -26,7 +26,8 @@ var subjects = []struct{ rules, flows, faults string }{
 	{"^removes-stream", "stream-retention", ""},
 	{"^removes-(delayed|record)", "delayed-exchange", ""},
 	{"^promise-cut-sequences", "stream", "isolate,abdications"},
-	{"^promise-raft", "imported,tidied,rebound", "power,blackout"}, // changes of definitions fill the Raft log's first file
+	{"^promise-raft", "imported,tidied,rebound", "power,blackout"},  // changes of definitions fill the Raft log's first file
+	{"^promise-snapshot", "definitions,imported", "isolate,freeze"}, // a running node misses so many changes that it needs a snapshot
 	{"^promise-", "", ""},
 	{"^bin-doubt", "undone,undone-letters", "slow-disk,blackout,power"}, // a slow disk widens the time in which a step can be cut
 	{"^bin-", "undone,undone-letters", "power,kill"},
