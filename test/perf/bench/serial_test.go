@@ -41,9 +41,9 @@ var sections = []section{
 	{name: "the log's lock", within: `store\.\(\*appendLog\)\.`, except: `Mutex\)\.lockSlow`},
 	{name: "checksums and writes", within: `\(\*committer\)\.(tryCommit|sealAhead)$`, except: `\.syncUnlocked$`},
 	{name: "announcing a commit", within: `\(\*committer\)\.announce$`},
-	{name: "writing to a replica", within: `link\.\(\*Sender\)\.write$`, on: leader},
-	{name: "reading its answers", within: `link\.\(\*Sender\)\.read$`, on: leader},
-	{name: "reading from the leader", within: `link\.\(\*Receiver\)\.read$`, on: replica},
+	{name: "writing to a replica", within: `transport\.\(\*Sender\)\.write$`, on: leader},
+	{name: "reading its answers", within: `transport\.\(\*Sender\)\.read$`, on: leader},
+	{name: "reading from the leader", within: `transport\.\(\*Receiver\)\.read$`, on: replica},
 	{name: "syncs", within: `\.syncUnlocked$`, perSync: true},
 }
 
