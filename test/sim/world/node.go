@@ -108,7 +108,7 @@ func (n *node) start() {
 	n.entries = map[uint64][]*entry{}
 	w.seams.SetSkew(process, int64(n.skew))
 	if w.round.strikes(n, setsClock) {
-		w.clockError = clockTolerance
+		w.clockError = max(w.clockError, clockTolerance)
 	}
 	w.logf("%v starts", n)
 	go func() {
@@ -194,6 +194,7 @@ func (n *node) Write(lines []byte) (int, error) {
 		n.w.logf("    %v %s", n, line)
 		n.w.checkSetAside(line)
 		n.checkLogged(line)
+		n.noteLaggingTimers(line)
 		n.w.checkBinLog(line)
 		_, message, _ := strings.Cut(line, `msg="`)
 		message, _, _ = strings.Cut(message, `"`)
