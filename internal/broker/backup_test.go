@@ -319,4 +319,4 @@ func isClosed(c <-chan struct{}) bool {
 }
 
 // The limits of a block.
-const blockBytes, blockMessages = 1 << 20, 4096
+const blockBytes, blockMessages = archive.FullBlock, 4096

@@ -27,6 +27,10 @@ const (
 // MaxBlock limits a block, in bytes. It has room for the largest message with its headers.
 const MaxBlock = 514 << 20
 
+// FullBlock is the size, in bytes, at which a writer ends a block. A larger message has a block of its own. A restore sends at
+// most 1 MB in a request, so with this size a usual block needs one request, and the node need not put parts together.
+const FullBlock = 960 << 10
+
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // Manifest describes a backup.

@@ -41,8 +41,7 @@ const (
 	// roundTimeout is how long a node sends messages for an increment. It leaves the rest to the next round, so that a slow
 	// link does not keep the disk space of consumed messages in use.
 	roundTimeout = time.Minute
-	// blockBytes and blockMessages limit a block. A larger message has a block of its own.
-	blockBytes    = 1 << 20
+	// blockMessages limits a block of small messages, beside archive.FullBlock.
 	blockMessages = 4096
 )
 
@@ -197,7 +196,7 @@ func (s *server) send(reader *store.Reader, r *stepReport, failed error) error {
 				failed = fmt.Errorf("a message cannot be read: %w", err)
 			}
 		}
-		if len(read) == blockMessages || len(r.Block)+len(payload) > blockBytes {
+		if len(read) == blockMessages || len(r.Block)+len(payload) > archive.FullBlock {
 			flush()
 		}
 		read = append(read, e.Pos)

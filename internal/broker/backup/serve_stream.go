@@ -79,7 +79,7 @@ func (s *server) sendStream(r *stepReport) (err error) {
 	from, left := s.snapshots[r.Part].stream, s.snapshots[r.Part].Messages
 	s.snapshots[r.Part] = Snapshot{}
 	add := func(it archive.Item) {
-		if err == nil && len(r.Block) > 0 && len(r.Block)+len(it.Data) > blockBytes {
+		if err == nil && len(r.Block) > 0 && len(r.Block)+len(it.Data) > archive.FullBlock {
 			err = s.report(r, sendTimeout)
 			*r = stepReport{Part: r.Part, Block: r.Block[:0]}
 		}
@@ -202,7 +202,7 @@ func BlockAfter(l *stream.Log, end uint64) (block StreamBlock, err error) {
 	defer reader.done()
 	add := func(it archive.Item) { block.Data = it.Append(block.Data) }
 	continues := end == 0 || end == from.end
-	for next := end; len(block.Data) < blockBytes && !block.IsLast; {
+	for next := end; len(block.Data) < archive.FullBlock && !block.IsLast; {
 		chunk, err := reader.next()
 		if err != nil {
 			return block, err

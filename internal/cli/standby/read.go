@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	// blockBytes and blockRecords limit the blocks that a fold or an export writes. A larger message has a block of its own.
-	blockBytes   = 1 << 20
+	// blockRecords limits the blocks that a fold or an export writes, beside archive.FullBlock.
 	blockRecords = 4096
 	// cacheBytes limits the blocks that a reader keeps. A queue's blocks follow each other, except for those with messages that
 	// were sent again after a retry or a commit, so a few are enough.
@@ -141,7 +140,7 @@ type batcher struct {
 
 // makeRoom ends the block if it cannot take one more record of the given size. The caller then appends that record to data.
 func (b *batcher) makeRoom(size int) (err error) {
-	if b.count == blockRecords || len(b.data)+size > blockBytes {
+	if b.count == blockRecords || len(b.data)+size > archive.FullBlock {
 		err = b.flush()
 	}
 	b.count++

@@ -89,7 +89,7 @@ func (x *Table) List(view *meta.View, manifest *archive.Manifest) (parts []Part)
 
 // Write writes the entries that List has found.
 func (x *Table) Write(w *archive.Writer, parts []Part) error {
-	const ms, blockBytes = int64(time.Millisecond), 1 << 20
+	const ms = int64(time.Millisecond)
 	for _, part := range parts {
 		var block []byte
 		for i, name := range part.names {
@@ -112,7 +112,7 @@ func (x *Table) Write(w *archive.Writer, parts []Part) error {
 				m.Shift(steady.Offset())
 				block = m.Append(block)
 			}
-			if len(block) >= blockBytes || i == len(part.names)-1 {
+			if len(block) >= archive.FullBlock || i == len(part.names)-1 {
 				if err := w.Block(part.source, block); err != nil {
 					return err
 				}
