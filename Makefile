@@ -68,9 +68,11 @@ test-all suites unit sim-drawn: export TEST_SEED := $(or $(TEST_SEED),$(DRAWN_SE
 pass = TEST_SEED=$(or $(TEST_SEED),$(FIXED_SEED)) go run ./test/tools/runner test $@ $1 $(or $(PKG),$2) -vet=off -timeout $(TEST_TIMEOUT) \
 	$(if $(value ONLY),-count=1 -run '$(value ONLY)',$(if $3,-run '$3'))
 
+# The slowest packages start first. One that started last would run alone at the end, and leave the other cores idle.
+SLOWEST = ./store ./internal/cluster ./internal/broker ./mgmt ./internal/cli ./server ./cmd/amqpd
 test: fetch-modules tested ## the quick tests, which need only Go; PKG=./store ONLY=TestName selects some
 	@echo "Compiling and running the tests. The first time, this takes about five minutes on two cores."
-	@$(call pass,quick,./amqp ./store ./internal/cluster ./internal/broker ./mgmt ./server $(call matching,$(QUICK)) $(call except,^amqpd/test/)) -p 6
+	@$(call pass,quick,./amqp $(SLOWEST) $(call matching,$(QUICK)) ./queue ./mirror $(call except,^amqpd/test/)) -p 6
 
 # These packages spend most of their time waiting, so they start first and overlap with the others.
 WAITING = ./test/cluster/membership ./test/perf/scale ./test/storage/disk ./test/cluster/replication ./test/protocol/badclients ./test/storage/backlog ./test/storage/pressure ./test/protocol/mqtt \
@@ -103,7 +105,7 @@ unit: ## all Go tests, without installing anything
 # The gate lists what it runs, so that it does not grow by itself. Each of its stages is a part of a stage of test-all.
 # The checks before "then" take two minutes, and end the run if they fail. A failed test runs once more, alone.
 GATE = prerequisites linters+source-checks+console-types+sim-build then \
-	test gate-race+gate-processes gate-rolling+behaviour-4+gate-seeds gate-clients skips
+	test gate-race+gate-processes gate-rolling+behaviour-4 gate-clients+gate-seeds skips
 ci: machine ## the gate for every commit; as root on Debian it installs what it needs
 	@mkdir -p bin && rm -f "$$TEST_RECORD" "$$TEST_TIMES"
 	@go run ./test/tools/runner gate $(GATE)
@@ -114,8 +116,10 @@ console-types:
 	@$(call clients,console-types.sh)
 
 # A stage of the gate has at most one pass, as its last command, because a second run replaces the result of the whole stage.
+# The two slowest packages are named first, as in `make test`.
+GATE_RACE = ./mgmt ./internal/broker ./internal/broker/... ./internal/auth/... ./mirror/transport ./mgmt/...
 gate-race: tested
-	@GORACE="$(RACE_OPTIONS)" $(call pass,race,./internal/broker/... ./internal/auth/... ./mirror/transport ./mgmt/...) -race -p 2 -parallel 6
+	@GORACE="$(RACE_OPTIONS)" $(call pass,race,$(GATE_RACE)) -race -p 3 -parallel 6
 
 # The protocols with their ledgers, the held upgrade with its way back, and the last release on our data.
 GATE_PROCESSES = ./test/protocol/mqtt ./test/operations/statekinds ./test/protocol/amqp10 ./test/protocol/stomp ./test/protocol/streams \
