@@ -85,3 +85,19 @@ func TestConnection_ReasonKeepsItsCharacters(t *testing.T) {
 		t.Errorf("the client is told %q", got.Reason)
 	}
 }
+
+func TestUsers_ClearingATopicPermissionSaysThatItAllowsMore(t *testing.T) {
+	n := start(t)
+	const path = "/topic-permissions/%2F/guest"
+	n.must(http.MethodPut, path, map[string]any{"exchange": "amq.topic", "write": "^eu", "read": "^eu"})
+	p := n.asGuest()
+	p.visit("users", "guest")
+	p.fold("Topic permissions")
+	p.says("^eu")
+	p.clickOn(`table[aria-label="Topic permissions"] .danger`)
+	p.says("may then use every routing key")
+	p.lacks("What will be lost")
+	p.press("Clear")
+	p.closesDialog()
+	n.gone(path)
+}

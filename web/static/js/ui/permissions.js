@@ -27,15 +27,17 @@ const subject = (of) => (of === 'user'
 
 const exchange = { id: 'exchange', label: 'Exchange', cell: (p) => exchangeLabel(p.exchange) };
 
-const clearing = (p, what, path) => confirm({
-  title: `Clear the ${what} of ${p.user}?`, action: 'Clear',
+const clear = (p) => confirm({
+  title: `Clear the permissions of ${p.user}?`, action: 'Clear',
   lost: [`what “${p.user}” may do in the virtual host “${p.vhost}”`],
-  run: () => del(path), next: refresh,
+  run: () => del(at('permissions', p.vhost, p.user)), next: refresh,
 });
-const clear = (p) => clearing(p, 'permissions', at('permissions', p.vhost, p.user));
-const clearTopic = (p) => clearing(
-  p, `topic permissions on “${exchangeLabel(p.exchange)}”`, at('topic-permissions', p.vhost, p.user, exchangeName(p.exchange)),
-);
+const clearTopic = (p) => confirm({
+  title: `Clear the topic permissions on “${exchangeLabel(p.exchange)}” of ${p.user}?`, action: 'Clear',
+  lostTitle: 'This lifts a restriction',
+  lost: [`“${p.user}” may then use every routing key on this exchange, as far as its permissions in the virtual host “${p.vhost}” allow.`],
+  run: () => del(at('topic-permissions', p.vhost, p.user, exchangeName(p.exchange))), next: refresh,
+});
 
 /**
  * @param {{of: 'user'|'vhost', name: string}} props the user or virtual host whose permissions are shown
