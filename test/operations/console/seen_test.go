@@ -154,6 +154,16 @@ func TestSeen_AQuotaIsNotOverwritten(t *testing.T) {
 	p.keys(kb.Enter)
 	p.closesDialog()
 	n.shows(limits, `"value":{"max-publish-rate":100}`)
+
+	p.press("Set quotas of /")
+	p.fill("Stored size in MiB", "5")
+	n.must(http.MethodPut, limits+"/max-stored-bytes", map[string]any{"value": 1 << 30})
+	p.keys(kb.Enter)
+	p.press("Start again from the present values")
+	p.fill("Stored size in MiB", "5")
+	n.must(http.MethodPut, limits+"/max-stored-bytes", map[string]any{"value": 2 << 30})
+	p.keys(kb.Enter)
+	p.says("1024 MiB → 2048 MiB")
 }
 
 func TestSeen_FormsStartFromPresentValues(t *testing.T) {

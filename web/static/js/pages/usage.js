@@ -103,7 +103,7 @@ function useQuota(vhost, limits, name, unit) {
     const path = at('vhost-limits', vhost, name);
     await (text.trim() === '' ? edit.save(path, undefined, 'DELETE') : edit.save(path, { value: Math.ceil(Number(text) * unit) }));
   };
-  return { edit, edited, save, field: { value: text, set: edit.on('text'), fault: faultOf(text) } };
+  return { edit, edited, save, textOf, field: { value: text, set: edit.on('text'), fault: faultOf(text) } };
 }
 
 function Quotas({ vhost: v, done }) {
@@ -130,7 +130,7 @@ function QuotaForm({ vhost: v, limits, done }) {
     <${Form} send=${send} button="Save quotas" extra=${cancel(done)} cols=${false} disabled=${Boolean(stored.field.fault || incoming.field.fault)}>
       <${Field} label="Stored size in MiB" ...${stored.field} inputmode="decimal"
         hint=${`Publishers are blocked at this size. Now ${bytes(v.stored_bytes)}. Empty means no limit.`} />
-      <${Conflict} edit=${stored.edit} />
+      <${Conflict} edit=${stored.edit} format=${(value) => `${stored.textOf({ value })} MiB`} />
       <${Field} label="Messages a second" ...${incoming.field} inputmode="numeric"
         hint=${`Publishers are slowed to this rate. Now ${rate(v.rate)}. Empty means no limit.`} />
       <${Conflict} edit=${incoming.edit} />

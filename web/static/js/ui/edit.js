@@ -67,13 +67,14 @@ const settingsOf = (object) => ({
 });
 
 // changesOf says what differs between two states of an object. It shows no password, and no URI or header that may hold one.
-function changesOf(before, now) {
+function changesOf(before, now, format) {
   if (!now) return ['It has been deleted.'];
   if (!before) return ['It has been created.'];
   const [was, is] = [settingsOf(before), settingsOf(now)];
   const text = (value) => JSON.stringify(value) ?? 'not set';
+  const shown = (value) => (format && value >= 0 ? format(value) : text(value));
   const lines = Object.keys({ ...was, ...is }).filter((name) => text(was[name]) !== text(is[name]))
-    .map((name) => (/(uri|secret|dest-headers)$/.test(name) ? `${name} has changed` : `${name}: ${text(was[name])} → ${text(is[name])}`));
+    .map((name) => (/(uri|secret|dest-headers)$/.test(name) ? `${name} has changed` : `${name}: ${shown(was[name])} → ${shown(is[name])}`));
   return before.password_hash === now.password_hash ? lines : [...lines, 'The password has changed.'];
 }
 
@@ -83,11 +84,14 @@ function startAgain(form, edit) {
   form.reset();
 }
 
-/** Says what has changed behind a form, and offers to start again. @param {{edit: Edit}} props */
-export const Conflict = ({ edit }) => edit.outdated && html`
+/**
+ * Says what has changed behind a form, and offers to start again.
+ * @param {{edit: Edit, format?: (limit: number) => string}} props format shows a limit in the unit of its field
+ */
+export const Conflict = ({ edit, format }) => edit.outdated && html`
   <div class="wide">
     <${Note} tone="warn" title="This has changed since you began to edit">
-      ${changesOf(edit.base, edit.present).map((line) => html`<span class="break">${line}</span><br />`)}
+      ${changesOf(edit.base, edit.present, format).map((line) => html`<span class="break">${line}</span><br />`)}
       Saving could undo that, so the broker refuses it.
     <//>
   </div>
