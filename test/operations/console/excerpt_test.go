@@ -37,3 +37,16 @@ func TestMessages_RowsShowBodyAndAge(t *testing.T) {
 	p.until("the ages", `[...document.querySelectorAll('.m-size')].every(e => /^\d+ (s|min).* old/.test(e.innerText))`)
 	p.fits("excerpts", "")
 }
+
+func TestMessages_BinaryHeadersAreMarked(t *testing.T) {
+	n := start(t)
+	n.queue("orders")
+	headers := amqp.Table{"trace": []byte("\xde\xad\xbe\xef\x00\xff"), "spans": []any{[]byte{0, 0, 0, 7}}, "latin": "M\xfcller GmbH"}
+	must.OK(t, n.Channel().Publish("", "orders", false, false, amqp.Publishing{Headers: headers}))
+	must.Eventually(t, "the message", func() bool { return n.ready("orders") == 1 })
+	p := n.asGuest()
+	p.visit("messages", "/", "orders")
+	for _, shown := range []string{"(binary)", `["(binary)"]`, "M\ufffdller GmbH"} {
+		p.until(shown, "[...document.querySelectorAll('.message dd')].some(e => e.textContent === "+text(shown)+")")
+	}
+}

@@ -1,4 +1,4 @@
-/** The start of a message's body, as one line. */
+/** The start of a message's body as one line, and what counts as binary in a header. */
 
 const mostCharacters = 120;
 const mostBytes = 12; // of a binary body
@@ -32,3 +32,12 @@ export function excerpt(m) {
   const hex = [...data.subarray(0, mostBytes)].map((byte) => byte.toString(16).padStart(2, '0'));
   return `(binary) ${hex.join(' ')}${m.payload_bytes > mostBytes ? ' …' : ''}`;
 }
+
+const garbled = /[^\P{Cc}\t\n\r]|\ufffd/gu;
+
+/**
+ * Whether a header's value is binary data. The API gives no type, and has replaced the bytes that are no UTF-8.
+ * A text with a few such bytes is still worth reading.
+ * @param {*} value
+ */
+export const isBinary = (value) => typeof value === 'string' && (value.match(garbled)?.length ?? 0) > value.length / 4;

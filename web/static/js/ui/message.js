@@ -2,12 +2,18 @@
 import { html, useState, useMemo } from '../core/dom.js';
 import { bytes, count, duration, plural, time, exchangeLabel } from '../core/format.js';
 import { deathHistory } from '../domain/dead-letters.js';
+import { isBinary } from '../domain/excerpt.js';
 import { indent, pieces } from '../domain/json.js';
 import { Badge, Facts, Note } from './parts.js';
 import { Icon } from './icons.js';
 import { attempt } from './dialog.js';
 
-const text = (v) => (typeof v === 'object' ? JSON.stringify(v) : String(v));
+/** @param {*} v the value of a header or a property */
+function text(v) {
+  if (isBinary(v)) return html`<span class="muted">(binary)</span>`;
+  return typeof v === 'object' ? JSON.stringify(v, (_, inner) => (isBinary(inner) ? '(binary)' : inner)) : String(v);
+}
+
 const maxColoured = 20000; // characters; a longer payload is shown in one colour
 
 const words = {
