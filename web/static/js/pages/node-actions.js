@@ -86,12 +86,13 @@ function Remove({ node, done }) {
   };
   return html`
     <${Operation} title=${`Remove ${node} from the cluster`} button="Remove node" danger said=${`${node} removed`} done=${done}
-      text="The cluster stops waiting for this node. If it is started again, it rejoins, unless it was told to leave and no data is lost by this removal."
+      text="The cluster stops waiting for this node. If it is started again, it rejoins. It stays out only if it was told to leave and its removal loses no data."
       harmless="No message is lost" path=${previewOf(node, 'remove')} word=${(p) => losesData(p) && node} run=${run}>
       ${(p) => html`
         ${p.counts.deleted > 0 && html`
           <${Note} tone="warn" title="Promote the queues first">
-            The removal also deletes their replicas on running nodes. To keep a queue, choose Force promote on its page.
+            The removal also deletes their replicas on running nodes. To keep a queue, choose Force promote on its page.${' '}
+            A queue without replicas can only be brought back empty, with “amqpd queue promote QUEUE NODE”.
           <//>`}
         ${p.holds_delayed_messages && html`<${Note} tone="bad" title="Its delayed messages are lost">No other node has them.<//>`}
         ${holdsRetained(p) && html`<${Note} tone="bad" title="Retained messages or MQTT sessions are lost">No other node has them all.<//>`}`}
