@@ -169,13 +169,14 @@ func TestLayout(t *testing.T) {
 		nodes[0].must(http.MethodDelete, path, nil)
 	}
 	show("topology", `"Diagram of the bindings"`, "Dead-lettered messages", "topology")
-	show("node", "", "Net tick time", "nodes", "amqpd@n2")
+	show("node", `"Cluster links"`, "Net tick time", "nodes", "amqpd@n2")
 	show("cluster", "Nodes", " MiB", "cluster")
 	p.act("amqpd@n3", "Drain")
 	dialog("drain", "1 queue is down until the node is back")
 	nodes[2].Kill()
 	show("cluster-down", "Nodes", "amqpd@n3 is down", "cluster")
 	p.act("amqpd@n3", "Remove")
+	p.says("can only be brought back empty")
 	dialog("remove", "1 queue is deleted")
 	p.eval("(document.querySelector('.node-name').textContent = 'rabbit@orders-server-0.orders-nodes.production', true)", new(bool))
 	look("long-name", "Nodes")
@@ -210,6 +211,46 @@ func TestLayout_LongNames(t *testing.T) {
 	p.visit("connections")
 	p.press("checkout")
 	p.fits("long-connection", "Channels")
+}
+
+// The long names of users, queues and topics leave the other columns in sight, and tell a connection's channels apart.
+func TestLayout_LongNamesOfClients(t *testing.T) {
+	const user, queue = "svc-fulfilment-warehouse@prod.example.com", "com.example.fulfilment.warehouse.eu_central_1.order_line_reservation_requested.v2"
+	n := start(t)
+	n.must(http.MethodPut, at("users", user), map[string]any{"password": "pw", "tags": ""})
+	n.must(http.MethodPut, at("permissions", "/", user), map[string]any{"configure": ".*", "write": ".*", "read": ".*"})
+	n.queue(queue)
+	c, err := amqp.DialConfig("amqp://"+n.Addr, amqp.Config{
+		SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: "pw"}}, Properties: amqp.Table{"connection_name": "fulfilment-warehouse-worker-7d9f8c6b5d-x2k4q"},
+	})
+	must.OK(t, err)
+	t.Cleanup(func() { _ = c.Close() })
+	ch, err := c.Channel()
+	must.OK(t, err)
+	_, err = ch.Consume(queue, "", false, false, false, false, nil)
+	must.OK(t, err)
+	connection := c.LocalAddr().String() + " -> " + n.Addr
+	p := n.asGuest()
+	show := func(view, table string, segments ...string) {
+		t.Helper()
+		p.visit(segments...)
+		p.fits(view, table)
+	}
+	show("long-user-connections", "connections", "connections")
+	show("long-user-channels", "channels", "channels")
+	show("long-user-channel", "Consumers", "channels", connection+" (1)")
+	show("long-user-connection", "Channels", "connections", connection)
+	p.until("the channel's number", "(e => e.scrollWidth <= e.clientWidth)(document.querySelector('td .sub.name'))")
+
+	n.put(queue, 1, "order %d")
+	n.must(http.MethodDelete, at("queues", "/", queue), nil)
+	show("long-bin", "removals", "bin")
+
+	const topic = "factory/hall7/line12/robot42/telemetry/joint_temperature_celsius"
+	n.Retain("/", map[string]string{topic: "21.5"})
+	p.visit("retained")
+	p.press("Show " + topic)
+	p.fits("long-retained", "")
 }
 
 // On a phone, the button that removes a limit, a permission or an upstream is in sight.

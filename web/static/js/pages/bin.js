@@ -3,7 +3,7 @@ import { html } from '../core/dom.js';
 import { bytes, count, span, time } from '../core/format.js';
 import { contentsOf, needsTarget, reasonOf, targetOf } from '../domain/bin.js';
 import { Page, Badge, Card, Empty, Loaded, Note } from '../ui/parts.js';
-import { SmallTable } from '../ui/table.js';
+import { SmallTable, nameCell } from '../ui/table.js';
 import { useScope } from '../ui/shell.js';
 import { useBin } from '../ui/bin.js';
 import { forgetRemoval, undoRemoval } from '../ui/bin-actions.js';
@@ -26,15 +26,15 @@ function Actions({ removal: r }) {
 const columns = [
   {
     id: 'name', label: 'Name', by: (r) => r.queue || r.vhost,
-    cell: (r) => html`<span class="strong break">${r.kind === 'directory' ? r.nodes.join(', ') : r.queue || r.vhost || 'Unknown'}</span><span class="sub">${r.id}</span>`,
+    cell: (r) => html`<span class="strong wraps removed">${r.kind === 'directory' ? r.nodes.join(', ') : r.queue || r.vhost || 'Unknown'}</span><span class="sub">${r.id}</span>`,
   },
   {
     id: 'vhost', label: 'Virtual host', by: (r) => r.vhost,
-    cell: (r) => html`<span class="clip">${r.vhost}</span> ${r.vhost_replaced && html`<${Badge} tone="warn">former<//>`}`,
+    cell: (r) => html`${nameCell(r.vhost)} ${r.vhost_replaced && html`<${Badge} tone="warn">former<//>`}`,
   },
   {
     id: 'what', label: 'What', by: reasonOf,
-    cell: (r) => html`${reasonOf(r)} ${r.incomplete && html`<${Badge} tone="warn">partly kept<//>`}${r.user && html`<span class="sub break">by ${r.user}</span>`}`,
+    cell: (r) => html`${reasonOf(r)} ${r.incomplete && html`<${Badge} tone="warn">partly kept<//>`}${r.user && html`<span class="sub wraps">by ${r.user}</span>`}`,
   },
   {
     id: 'messages', label: 'Messages', num: true, by: (r) => r.messages,

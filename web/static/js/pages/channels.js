@@ -5,6 +5,7 @@ import { channelHref } from '../core/router.js';
 import { count, rate, rateOf } from '../core/format.js';
 import { Page, State, Empty, Badge } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
+import { nameCell } from '../ui/table.js';
 import { useScope } from '../ui/shell.js';
 import { onlyOwn } from './connections.js';
 
@@ -32,8 +33,8 @@ const Name = ({ channel: { name, number, user_provided_name: client } }) => html
 /** Columns of a list of channels. @param {boolean} several whether there is more than one virtual host */
 export const channelColumns = (several, clustered = false) => [
   { id: 'name', label: 'Channel', fixed: true, sort: 'name', cell: (c) => html`<${Name} channel=${c} />` },
-  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
-  { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => c.user },
+  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => nameCell(c.vhost) },
+  { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => nameCell(c.user) },
   { id: 'node', label: 'Node', on: clustered && 'widest', sort: 'node', cell: (c) => c.node },
   { id: 'mode', label: 'Mode', on: 'widest', cell: (c) => html`<${Mode} channel=${c} />` },
   { id: 'state', label: 'State', on: 'wide', sort: 'state', cell: (c) => html`<${State} object=${c} />` },

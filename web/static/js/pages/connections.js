@@ -6,6 +6,7 @@ import { connectionHref } from '../core/router.js';
 import { bytes, byteRate, count, time } from '../core/format.js';
 import { Page, State, Empty, Badge } from '../ui/parts.js';
 import { ServerList } from '../ui/list.js';
+import { nameCell } from '../ui/table.js';
 import { useScope } from '../ui/shell.js';
 
 const client = (c) => [c.client_properties?.product, c.client_properties?.version].filter(Boolean).join(' ');
@@ -22,8 +23,8 @@ const Tls = ({ connection: c }) => (c.ssl ? html`<${Badge} tone="ok">${c.ssl_pro
 // Columns of the list; several: there is more than one virtual host.
 const columns = (several, clustered) => [
   { id: 'name', label: 'Name', fixed: true, sort: 'name', cell: (c) => html`<${Name} connection=${c} />` },
-  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => html`<span class="clip">${c.vhost}</span>` },
-  { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => c.user },
+  { id: 'vhost', label: 'Virtual host', on: several && 'wide', sort: 'vhost', cell: (c) => nameCell(c.vhost) },
+  { id: 'user', label: 'Username', on: 'wide', sort: 'user', cell: (c) => nameCell(c.user) },
   { id: 'state', label: 'State', on: true, sort: 'state', cell: (c) => html`<${State} object=${c} />` },
   { id: 'ssl', label: 'TLS', on: 'widest', sort: 'ssl', cell: (c) => html`<${Tls} connection=${c} />` },
   { id: 'tls', label: 'TLS details', cell: (c) => [c.ssl_key_exchange, c.ssl_cipher, c.ssl_hash].filter(Boolean).join(' ') },

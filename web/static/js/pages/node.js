@@ -163,7 +163,7 @@ const linkColumns = [
 
 const Links = ({ node: { cluster_links: links } }) => links?.length > 0 && html`
   <${Fold} id="node.links" title="Links to other nodes" count=${links.length} flush>
-    <${SmallTable} label="Cluster links" columns=${linkColumns} rows=${links} keyOf=${(l) => l.name} />
+    <${SmallTable} label="Cluster links" columns=${linkColumns} rows=${links} keyOf=${(l) => l.name} stacks />
   <//>`;
 
 const partColumns = [

@@ -5,7 +5,7 @@ import { clock, count, plural, rate, rateOf } from '../core/format.js';
 import { slowestFirst } from '../domain/ages.js';
 import { isUnreported } from '../domain/availability.js';
 import { Empty, State } from '../ui/parts.js';
-import { SmallTable } from '../ui/table.js';
+import { SmallTable, nameCell } from '../ui/table.js';
 
 const most = 3; // connections named in a warning
 const notable = 0.1; // the share of a queue's messages from which a publisher is named
@@ -65,7 +65,7 @@ const columns = [
     cell: (c) => html`<span class="strong clip name wrapped">${link(c)}</span>${c.user_provided_name && html`<span class="sub">${originOf(c)}</span>`}`,
   },
   { id: 'rate', label: 'Rate', num: true, by: (c) => c.publish_rate, cell: (c) => rate(c.publish_rate) },
-  { id: 'user', label: 'Username', by: (c) => c.user, cell: (c) => c.user },
+  { id: 'user', label: 'Username', by: (c) => c.user, cell: (c) => nameCell(c.user) },
   { id: 'node', label: 'Node', by: (c) => c.node, cell: (c) => c.node },
   { id: 'state', label: 'State', by: (c) => c.state, cell: (c) => (c.name ? html`<${State} state=${c.state} />` : `closed ${clock(c.last_at)}`) },
 ];

@@ -39,7 +39,7 @@ function columns(vhost, again) {
     action: 'Delete message', run: () => request('DELETE', path(m)), said: 'Retained message deleted', next: again,
   });
   return [
-    { id: 'topic', label: 'Topic', cell: (m) => html`<span class="strong clip" title=${m.topic}>${m.topic}</span>` },
+    { id: 'topic', label: 'Topic', cell: (m) => html`<span class="strong clip name wrapped" title=${m.topic}>${m.topic}</span>` },
     {
       id: 'payload', label: 'Payload',
       cell: (m) => (m.payload_encoding === 'string' ? html`<code class="clip medium">${m.payload}</code>` : html`<span class="muted">binary</span>`),

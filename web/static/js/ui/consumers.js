@@ -3,10 +3,10 @@ import { html, cx } from '../core/dom.js';
 import { channelHref, connectionHref, queueHref } from '../core/router.js';
 import { count, rate } from '../core/format.js';
 import { age, slowestFirst } from '../domain/ages.js';
-import { SmallTable } from './table.js';
+import { SmallTable, nameCell } from './table.js';
 import { Empty, State } from './parts.js';
 
-const link = (name, to, strong) => html`<a class=${cx('clip', strong && 'strong')} href=${to}>${name}</a>`;
+const link = (name, to, strong) => html`<a class=${cx('clip name wrapped', strong && 'strong')} title=${name} href=${to}>${name}</a>`;
 
 // Client names a consumer by its connection, if the client has given that a name.
 function Client({ channel: c, name }) {
@@ -38,7 +38,7 @@ const columns = (of, names) => [
   },
   { id: 'prefetch', label: 'Prefetch', num: true, by: (c) => c.prefetch_count, cell: (c) => (c.prefetch_count ? count(c.prefetch_count) : 'unlimited') },
   { id: 'active', label: 'Activity', cell: (c) => html`<${Activity} consumer=${c} />` },
-  { id: 'user', label: 'Username', cell: (c) => c.channel_details?.user },
+  { id: 'user', label: 'Username', cell: (c) => nameCell(c.channel_details?.user) },
   { id: 'details', label: 'Tag and options', by: (c) => c.consumer_tag, cell: (c) => html`<${Options} consumer=${c} />` },
 ];
 

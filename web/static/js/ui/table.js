@@ -80,6 +80,9 @@ export function Table({ label, columns, rows, keyOf, sort, reverse, onSort, star
     </div>`;
 }
 
+/** A cell for a name that is usually short. A long one wraps, and so pushes no column out of sight. @param {string} [name] */
+export const nameCell = (name) => name && html`<span class="clip wrapped slim" title=${name}>${name}</span>`;
+
 // Pad is a spacer for rows that are not rendered.
 const Pad = ({ rows, span }) => html`
   <tr class="pad" aria-hidden="true" style=${{ height: `${rows * rowHeight}px` }}><td colspan=${span}></td></tr>`;
