@@ -109,7 +109,7 @@ func (w *World) Settled(queue uint64, r store.Range, end store.LSN, byMirror boo
 			return false
 		}
 		e.settled = end
-		if !byMirror {
+		if !byMirror || e.message.removedInStop {
 			e.message.traffic.checkRemoval(e)
 		}
 		return true
@@ -117,6 +117,9 @@ func (w *World) Settled(queue uint64, r store.Range, end store.LSN, byMirror boo
 }
 
 // checkRemoval checks that a leader removes a confirmed message only when it is processed, or safe in its next queue.
+//
+// A node whose stop runs out of time closes its replication links, and then no longer waits for its disk. Its removal follows
+// the addition in its own log, which is safe as long as no mirror learns of the removal. So the mirrors are checked instead.
 func (t *traffic) checkRemoval(removed *entry) {
 	w, m := t.w, removed.message
 	if m.confirmed == 0 || m.arrived || m.mayBeLost || m.hasStaleCopy || t.temporary || t.forks || w.cameAfter(losesDisk, m.sent) {
@@ -135,6 +138,9 @@ func (t *traffic) checkRemoval(removed *entry) {
 			w.violate("a commit on a single node is atomic", "a crash could leave %v in two queues", m)
 		case e.mayBeDurable(e.end), e.process == removed.process && oneLog:
 			safe.add(e.node)
+		case e.process == removed.process && e.process == e.node.stopping:
+			safe.add(e.node)
+			m.removedInStop = true
 		}
 	}
 	if safe.count() < t.leastDisks() && (t.mayRemove == nil || !t.mayRemove(m)) {

@@ -48,6 +48,7 @@ type node struct {
 	entries  map[uint64][]*entry   // by queue: those that its process has logged, and not settled
 
 	process  int            // 0 while it is down
+	stopping int            // the last process that was told to stop
 	server   *server.Server // nil unless it is ready
 	broker   *broker.Broker // likewise
 	observed *meta.View     // the definitions that observeReplicas saw last
@@ -166,6 +167,7 @@ func (n *node) stop() {
 	process, s := n.process, n.server
 	if s != nil {
 		n.w.logf("%v stops", n)
+		n.stopping = process
 		go func() { _ = s.Stop() }() // exit gets the error
 		n.w.await(killTimeout, func() bool { return n.process != process })
 	}

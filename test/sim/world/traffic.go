@@ -58,6 +58,7 @@ type message struct {
 	seen            bool          // a consumer has got it
 	committed       bool          // a consumer has accepted it in a transaction
 	resent          bool          // its publisher has sent it again, and the broker need not notice
+	removedInStop   bool          // a stopping leader has removed it before its disk had it in the next queue
 	failures        int           // how often consumers have requeued it in a way that counts
 	publishingID    uint64        // in the stream protocol; 0 means one above its number
 	bare            []byte        // what must arrive unchanged, if it was published over AMQP 1.0
