@@ -58,7 +58,8 @@ func (h binHost) Bounds() bin.Bounds {
 	if bounds.NoTransient && time.Since(since) >= alarmGrace {
 		bounds.Memory = int64(budget.Fit(binMemory, binMemoryShareInAlarm))
 	}
-	if bounds.Time == 0 || own&alarm.Disk != 0 || b.store.Tight() {
+	bounds.DiskFull = own&alarm.Disk != 0 || b.store.Full()
+	if bounds.Time == 0 || bounds.DiskFull || b.store.Tight() {
 		return bounds
 	}
 	volume := diskuse.MeasureVolume(b.initial.DataDir)

@@ -10,6 +10,7 @@ import (
 	"amqpd/amqp"
 	"amqpd/internal/api"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/disk"
 	"amqpd/internal/policy"
 )
 
@@ -288,6 +289,44 @@ func TestBin_IsEmptiedByAnAlarmByItsTimeAndOnRequest(t *testing.T) {
 	}
 }
 
+// An undo writes a second copy of each message, so it can itself make the disk short. That must not cost the messages that are
+// still waiting in the bin. The bin gives way to an alarm, and to a shortage that lasts after the undo has ended.
+func TestBin_KeepsTheRestOfARunningUndoWhenTheDiskGetsShort(t *testing.T) {
+	t.Parallel()
+	for name, empty := range map[string]func(b *Broker){
+		"an alarm":           func(b *Broker) { b.SetAlarm(AlarmDisk, true) },
+		"a lasting shortage": func(*Broker) { elapse(time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			const segment = 1 << 20
+			fs := disk.NewMemoryFS()
+			fs.Limit(roomyDisk)
+			timed(t, Options{BinTime: day, SegmentSize: segment, FS: fs}, func(t *testing.T, b *Broker, k *client) {
+				k.guest().durable(1, "q", fields("x-max-length", 100))
+				fillQueue(k, "q", 100, persistent)
+				call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+				r := onlyRemoval(t, b, api.Purged, 100)
+				fillQueue(k, "q", 60, persistent) // the undo stops at the length limit
+				done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{})
+				if err != nil || done.Left != 60 {
+					t.Fatalf("the undo: %+v, %v", done, err)
+				}
+				fs.Limit(fs.Used() + 4*segment)
+				b.store.CheckSpace()
+				elapse(5 * time.Second)
+				if !b.store.Tight() || b.BinStats().Messages != 60 {
+					t.Fatalf("the disk is short: %t; the bin has %+v", b.store.Tight(), b.BinStats())
+				}
+				empty(b)
+				elapse(time.Second)
+				if stats := b.BinStats(); stats.Removals != 0 || stats.NotKept != 60 {
+					t.Errorf("in the end the bin has %+v", stats)
+				}
+			})
+		})
+	}
+}
+
 func TestBin_KeepsARemovalForItsWholeTime(t *testing.T) {
 	t.Parallel()
 	timed(t, Options{BinTime: time.Minute}, func(t *testing.T, b *Broker, k *client) {
@@ -487,6 +526,7 @@ func TestBin_UndoLeavesWhatItsQueueWouldDropAsExpired(t *testing.T) {
 		}
 		wantBodies(t, b, "q", fresh, 0)
 		undoAll(t, b, onlyRemoval(t, b, api.Deleted, len(expired)), "look")
+		elapse(2 * time.Second) // the property expiration does not start again
 		wantBodies(t, b, "look", expired, 0)
 		wantEmptyBin(t, b)
 	})

@@ -56,7 +56,7 @@ type removal struct {
 	used         usage
 	last         int64 // the time of its newest messages
 	undos        int   // calls of GiveBack that have not returned
-	copyingUntil int64 // until this time an undo counts as copying a stream of the removal
+	copyingUntil int64 // until this time an undo counts as running, even between two calls of GiveBack
 	dropped      bool  // it is no longer in Bin.removals
 
 	undoing sync.Mutex // held during a call of GiveBack

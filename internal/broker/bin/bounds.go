@@ -18,6 +18,8 @@ type Bounds struct {
 	Held bool
 	// NoTransient is set during a memory alarm, because transient messages take memory.
 	NoTransient bool
+	// DiskFull is set while publishers are blocked for lack of disk space. Disk is then 0, but it becomes 0 somewhat earlier.
+	DiskFull bool
 }
 
 const (
@@ -201,7 +203,7 @@ func (b *Bin) candidates(now int64) (all []candidate) {
 	}
 	all = make([]candidate, 0, len(b.removals))
 	for _, x := range b.removals {
-		if now < x.copyingUntil && b.bounds.Disk > 0 { // the copy takes the room, and the undo is about to free as much
+		if b.spares(x, now) {
 			continue
 		}
 		first := x.parts[0]
@@ -211,6 +213,14 @@ func (b *Bin) candidates(now int64) (all []candidate) {
 		})
 	}
 	return all
+}
+
+// spares reports whether a removal stays although the bin is short of disk space, because somebody is undoing it. An undo writes
+// a second copy of each message, and the store frees the first copy only a little later. So the undo itself can cause the
+// shortage, and must not lose the messages that it has not reached yet. Only an alarm takes precedence. REQUIRES mu.
+func (b *Bin) spares(x *removal, now int64) bool {
+	isBeingUndone := x.undos > 0 || now < x.copyingUntil
+	return isBeingUndone && !b.bounds.DiskFull && x.used.memory <= b.bounds.Memory
 }
 
 // chooseEvicted returns the removals that must go so that the others fit.

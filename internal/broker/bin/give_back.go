@@ -26,6 +26,8 @@ const (
 	// that time, and a queue that has just been declared gets its replicas.
 	stallTimeout = 3 * time.Second
 	retryPause   = 200 * time.Millisecond
+	// copyGrace is the time, in milliseconds, for which an undo counts as running after a call of GiveBack.
+	copyGrace = 30_000
 )
 
 // leftMeanwhile is the problem of an undo that cannot know whether all messages have returned.
@@ -115,6 +117,7 @@ func (b *Bin) GiveBack(r Request) (result Progress) {
 	}
 	b.mu.Lock()
 	x.undos--
+	x.copyingUntil = b.host.Now() + copyGrace
 	result.Done = result.Done || x.isSpent()
 	b.mu.Unlock()
 	b.dropIfSpent(x)

@@ -22,9 +22,6 @@ import (
 // Before the first block, the undo notes the StreamState.Mark of the empty stream in the store. As long as the stream has that
 // mark, all its messages are from this undo. So its end says where an interrupted undo goes on, and no message is copied twice.
 
-// copyGrace is the time, in milliseconds, for which an undo counts as running after a step.
-const copyGrace = 30_000
-
 // StreamStep is a request to the leader of the stream that an undo fills.
 type StreamStep struct {
 	To      Target
@@ -165,9 +162,6 @@ func (u *undo) giveBackStream(p *part) bool {
 	for progressed := time.Now(); ; {
 		b.mu.Lock()
 		l := p.replica()
-		if l != nil {
-			p.of.copyingUntil = b.host.Now() + copyGrace
-		}
 		b.mu.Unlock()
 		if l == nil {
 			u.finish(p)
