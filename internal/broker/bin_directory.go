@@ -115,6 +115,7 @@ func (b *Broker) stepsToRecover(path string) []string {
 			`amqpd node list --data-dir old-data | awk '$2 == "down" { print $1 }' | xargs -r -n 1 amqpd node remove --data-dir old-data --delete-queues --yes`)
 	}
 	return append(steps,
+		"# The backup leaves out the old node's own bin. If you need a removal from there, undo it first: amqpd undo --data-dir old-data",
 		"amqpd backup --data-dir old-data old-data.backup",
 		"amqpd ctl --data-dir old-data stop",
 		"# If the running cluster shows a queue as down, let it continue empty with: amqpd queue promote QUEUE NODE",

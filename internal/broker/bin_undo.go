@@ -268,12 +268,13 @@ func (a *binAccess) giveBackStrays(ctx context.Context, queues map[string]string
 // giveBack lets one node return its share of a removal, and adds the result to done.
 func (b *Broker) giveBack(ctx context.Context, node string, request bin.Request, done *api.Undone) {
 	for {
-		progress, err := bin.Progress{}, ctx.Err()
-		if err == nil {
-			progress, err = b.bin.GiveBackOn(node, request)
+		if ctx.Err() != nil {
+			done.Problems = append(done.Problems, ctx.Err().Error())
+			return
 		}
+		progress, err := b.bin.GiveBackOn(node, request)
 		if err != nil {
-			done.Problems = append(done.Problems, err.Error())
+			done.Problems = append(done.Problems, fmt.Sprintf("%v; more messages may have returned than are counted here", err))
 			return
 		}
 		done.Returned += progress.Returned

@@ -43,7 +43,8 @@ func diskAlarm(s *Snapshot, n *nodes.Node) *Finding {
 	if !n.DiskAlarm {
 		return nil
 	}
-	blocked := "Publishers are blocked: " + size(n.DiskFree) + " are free, below the limit of " + size(n.DiskLimit) + ". "
+	// The free space is measured later than the alarm, so it may be above the limit again.
+	blocked := "Publishers are blocked, because free space fell below the limit of " + size(n.DiskLimit) + ". Now " + size(n.DiskFree) + " are free. "
 	f := kindDiskAlarm.found(Critical, "Disk alarm on "+n.Name, blocked+diskCause(s, n.Name))
 	f.publicAdvice = blocked + freeSpace
 	return f

@@ -91,7 +91,8 @@ func (w *Watch) lines(ctx context.Context, isExpected bool) []string {
 	case w.isOff:
 		return []string{"Nothing was kept for an undo, because the bin is off."}
 	}
-	return []string{"The bin has kept nothing of this that you may read. Consumers may have taken the messages first. For what it keeps, see: amqpd help run/undo"}
+	return []string{"The bin has kept nothing of this that you may read. Either the node's disk has too little room, which its log then says, " +
+		"or consumers have taken the messages first. For what the bin keeps, see: amqpd help run/undo"}
 }
 
 // added lists the removals that are new since Begin. Those of dead letters that are new or have grown are listed separately, because
