@@ -195,8 +195,6 @@ func (t *batch) addRestored(from *archive.Message, queues []*queueRef, again boo
 		hasBCC = false
 	case from.Time != 0:
 		m.ttl = max(from.Time-max(t.now, from.Due), 0) // a TTL begins when the wait ends
-	default: // the message has no deadline, so its property expiration must not start a new one
-		m.ttl = -1
 	}
 	if hasBCC {
 		m.hideBCC()

@@ -155,6 +155,9 @@ func (t *batch) returnFromBin(r *queueRef, list []archive.Message) (outcome bin.
 		}
 		t.addRestored(&list[i], []*queueRef{r}, false)
 		t.msgs[i].transferred = true
+		if list[i].Time == 0 && r.delays == nil { // the message has no deadline, so its property expiration must not start a new one
+			t.msgs[i].ttl = -1
+		}
 	}
 	t.admit()
 	t.publishToQueues()
