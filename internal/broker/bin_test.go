@@ -327,6 +327,26 @@ func TestBin_KeepsTheRestOfARunningUndoWhenTheDiskGetsShort(t *testing.T) {
 	}
 }
 
+func TestBin_KeepsTheRestOfARunningUndoBeyondItsTime(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{BinTime: time.Minute}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "q", fields("x-max-length", 10))
+		fillQueue(k, "q", 10, persistent)
+		call[amqp.QueuePurgeOk](k, 1, &amqp.QueuePurge{Queue: "q"})
+		r := onlyRemoval(t, b, api.Purged, 10)
+		fillQueue(k, "q", 6, persistent) // the undo waits for room at the length limit
+		elapse(time.Minute - time.Second)
+		done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{})
+		if err != nil || done.Left != 6 || b.BinStats().Messages != 6 {
+			t.Fatalf("the undo: %+v, %v; the bin has %+v", done, err, b.BinStats())
+		}
+		elapse(time.Minute)
+		if stats := b.BinStats(); stats.Removals != 0 {
+			t.Errorf("in the end the bin has %+v", stats)
+		}
+	})
+}
+
 func TestBin_KeepsARemovalForItsWholeTime(t *testing.T) {
 	t.Parallel()
 	timed(t, Options{BinTime: time.Minute}, func(t *testing.T, b *Broker, k *client) {

@@ -36,8 +36,9 @@ const (
 // DiskRoom returns how many bytes the bin may hold on a volume. limit is the free space at which the disk alarm begins, and
 // total is 0 if the volume's size is unknown.
 //
-// The bin takes no more than is still free above that limit, so it shrinks as the disk fills, and is empty before the alarm. People
-// also purge a queue to silence an alert of their own, so on a volume that is over three quarters full the bin keeps little.
+// The bin takes no more than is still free above that limit, so it shrinks as the disk fills, and is empty before the alarm, except
+// during an undo (see spares). People also purge a queue to silence an alert of their own, so on a volume that is over three
+// quarters full the bin keeps little.
 func DiskRoom(free, limit, total int64) int64 {
 	room := max(free-limit, 0)
 	if free < total/4 {
@@ -107,7 +108,7 @@ func (b *Bin) enforce() {
 	bounds := b.bounds
 	for _, x := range b.removals {
 		switch {
-		case bounds.Time == 0 || now >= x.last+bounds.Time || x.isSpent():
+		case bounds.Time == 0 || (now >= x.last+bounds.Time && !x.isBeingUndone(now)) || x.isSpent():
 			b.unlist(x)
 			expired = append(expired, x)
 		case x.parts[0].Reason == api.DeadLetters || (bounds.NoTransient && x.used.transient > 0):
@@ -219,9 +220,11 @@ func (b *Bin) candidates(now int64) (all []candidate) {
 // a second copy of each message, and the store frees the first copy only a little later. So the undo itself can cause the
 // shortage, and must not lose the messages that it has not reached yet. Only an alarm takes precedence. REQUIRES mu.
 func (b *Bin) spares(x *removal, now int64) bool {
-	isBeingUndone := x.undos > 0 || now < x.copyingUntil
-	return isBeingUndone && !b.bounds.DiskFull && x.used.memory <= b.bounds.Memory
+	return x.isBeingUndone(now) && !b.bounds.DiskFull && x.used.memory <= b.bounds.Memory
 }
+
+// isBeingUndone reports whether an undo is running, or has just returned messages. REQUIRES Bin.mu.
+func (x *removal) isBeingUndone(now int64) bool { return x.undos > 0 || now < x.copyingUntil }
 
 // chooseEvicted returns the removals that must go so that the others fit.
 //

@@ -117,7 +117,9 @@ func (b *Bin) GiveBack(r Request) (result Progress) {
 	}
 	b.mu.Lock()
 	x.undos--
-	x.copyingUntil = b.host.Now() + copyGrace
+	if result.Returned > 0 || !result.Done { // repeating an undo that gets nowhere must not keep the removal for ever
+		x.copyingUntil = b.host.Now() + copyGrace
+	}
 	result.Done = result.Done || x.isSpent()
 	b.mu.Unlock()
 	b.dropIfSpent(x)
