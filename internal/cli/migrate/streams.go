@@ -31,8 +31,8 @@ const (
 	copiedTime = "amqpd.migrate.time"
 	// copiedSum is a fourth, for AMQP 0-9-1, which tells no times: the mover.Checksum of that message.
 	copiedSum = "amqpd.migrate.sum"
-	// copyBlock is the size, in bytes, at which the chunks are sent.
-	copyBlock = 1 << 20
+	// copyBlock is the size, in bytes, at which the chunks are sent. It leaves room for the last chunk in a request that proxies pass.
+	copyBlock = archive.FullBlock / 2
 )
 
 var errOtherMessages = errors.New("the stream on the target has received other messages, so those of the source would be out of order")
