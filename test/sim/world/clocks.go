@@ -8,15 +8,19 @@ import (
 // noteLaggingTimers widens the allowed error of timers if a node logs that its timers stay behind those of the others.
 //
 // A node that starts with a wrong wall clock cannot tell its downtime. It steps its timers forward only if two running nodes
-// confirm the time, because one node alone may have restarted with a wrong clock too. The simulator counts those nodes itself,
-// so that a broker cannot excuse early messages merely by logging a warning.
+// confirm the time, or one that has run throughout, because a node that has restarted may have a wrong clock too. The simulator
+// looks for those nodes itself, so that a broker that has witnesses cannot excuse early messages by logging a warning.
 func (n *node) noteLaggingTimers(line string) {
 	if !strings.Contains(line, "timers stay behind those of other nodes") {
 		return
 	}
 	witnesses := 0
 	for _, other := range n.w.nodes {
-		if other != n && other.server != nil && other.keptDown == 0 { // a node that is stopping no longer answers
+		switch {
+		case other == n || other.server == nil || other.keptDown > 0: // a node that is stopping no longer answers
+		case other.ready <= n.startedBefore: // it has run since before the oldest time that n can have recorded
+			return
+		default:
 			witnesses++
 		}
 	}

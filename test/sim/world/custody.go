@@ -110,7 +110,7 @@ func (w *World) Settled(queue uint64, r store.Range, end store.LSN, byMirror boo
 		}
 		e.settled = end
 		if !byMirror || e.message.removedInStop {
-			e.message.traffic.checkRemoval(e)
+			e.message.traffic.checkRemoval(e, byMirror)
 		}
 		return true
 	})
@@ -120,7 +120,7 @@ func (w *World) Settled(queue uint64, r store.Range, end store.LSN, byMirror boo
 //
 // A node whose stop runs out of time closes its replication links, and then no longer waits for its disk. Its removal follows
 // the addition in its own log, which is safe as long as no mirror learns of the removal. So the mirrors are checked instead.
-func (t *traffic) checkRemoval(removed *entry) {
+func (t *traffic) checkRemoval(removed *entry, byMirror bool) {
 	w, m := t.w, removed.message
 	if m.confirmed == 0 || m.arrived || m.mayBeLost || m.hasStaleCopy || t.temporary || t.forks || w.cameAfter(losesDisk, m.sent) {
 		return
@@ -138,7 +138,7 @@ func (t *traffic) checkRemoval(removed *entry) {
 			w.violate("a commit on a single node is atomic", "a crash could leave %v in two queues", m)
 		case e.mayBeDurable(e.end), e.process == removed.process && oneLog:
 			safe.add(e.node)
-		case e.process == removed.process && e.process == e.node.stopping:
+		case !byMirror && e.process == removed.process && e.process == e.node.stopping:
 			safe.add(e.node)
 			m.removedInStop = true
 		}

@@ -53,9 +53,12 @@ type node struct {
 	broker   *broker.Broker // likewise
 	observed *meta.View     // the definitions that observeReplicas saw last
 	started  time.Duration
+	ready    time.Duration // when its present server began to serve
 	booted   time.Duration
 	keptDown int           // faults that keep it from starting
 	skew     time.Duration // of the wall clock of a process that starts now
+
+	startedBefore time.Duration // when the process before the present one started
 }
 
 func newNode(w *World, index int) *node {
@@ -105,6 +108,7 @@ func (n *node) start() {
 	}
 	process := len(w.processes)
 	w.processes = append(w.processes, n)
+	n.startedBefore = n.started
 	n.process, n.started, n.host.Off = process, w.now(), false
 	n.entries = map[uint64][]*entry{}
 	w.seams.SetSkew(process, int64(n.skew))
@@ -118,7 +122,7 @@ func (n *node) start() {
 		if err != nil {
 			n.exit(err)
 		}
-		n.server, n.broker = s, w.seams.Broker(s)
+		n.server, n.broker, n.ready = s, w.seams.Broker(s), w.now()
 		n.exit(s.Wait())
 	}()
 }
