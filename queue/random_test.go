@@ -590,6 +590,15 @@ func (p *pair) effects(t *rapid.T) {
 	}
 }
 
+// wantedDeadline returns when the queue should ask for a Tick. Withholding a head that waits for the ceiling can uncover an older
+// message of another priority. Withhold delivers nothing, so a queue with tables then asks for a Tick at once.
+func (p *pair) wantedDeadline() int64 {
+	if p.q.tables != nil && len(p.m.ready) > 0 && len(p.m.line) > 0 && !p.m.held() {
+		return 1
+	}
+	return p.m.due()
+}
+
 // compare compares the contents of the queue and the model.
 func (p *pair) compare(t *rapid.T) {
 	var ready, want []store.Pos
@@ -607,8 +616,8 @@ func (p *pair) compare(t *rapid.T) {
 		t.Fatalf("%+v\nwant %d ready of %d bytes, %d unacked", st, len(want), p.m.bytes(), len(p.m.unacked))
 	case p.q.Letters() != len(p.m.letters) || p.loggedNotes() > len(p.m.letters):
 		t.Fatalf("%d dead letters with %d notes, want %d", p.q.Letters(), p.loggedNotes(), len(p.m.letters))
-	case p.q.Deadline() != p.m.due():
-		t.Fatalf("deadline %d, want %d", p.q.Deadline(), p.m.due())
+	case p.q.Deadline() != p.wantedDeadline():
+		t.Fatalf("deadline %d, want %d", p.q.Deadline(), p.wantedDeadline())
 	}
 	for _, mc := range p.m.all {
 		if mc.c.Unacked() != mc.unacked {
