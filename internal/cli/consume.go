@@ -24,6 +24,7 @@ type consumeOptions struct {
 	watched       string // the exchange that is watched instead of a queue
 	offset        any    // the value of x-stream-offset, or nil
 	endsQueue     bool   // the queue is known to delete itself when this consumer ends
+	queueStays    bool   // the queue is known not to have auto-delete
 	knowsType     bool   // the HTTP API has told the queue's type
 	isStream      bool
 	mayBeStream   bool // the type is not known, and the first message has an offset, as a copy from a stream has too
@@ -217,7 +218,7 @@ func (o *consumeOptions) checkQueue(c *call, queue string) error {
 	case q.Type != "stream" && o.offset != nil:
 		return fmt.Errorf("--offset is for streams, and %q is a %s queue; to look at its messages without taking them, use amqpd queue peek", queue, q.Type)
 	}
-	o.endsQueue = q.AutoDelete && q.Consumers == 0
+	o.endsQueue, o.queueStays = q.AutoDelete && q.Consumers == 0, !q.AutoDelete
 	if o.endsQueue && q.Messages > 0 {
 		left := "the " + terminal.Counted(q.Messages-o.count, "message") + " that --count leaves"
 		if o.count == 0 || o.count >= q.Messages {

@@ -35,8 +35,9 @@ type subscription struct {
 	tag       string
 	number    int
 	prefetch  int64
-	before    int64       // how many messages earlier subscriptions have delivered
-	cancelled atomic.Bool // by this command
+	before    int64         // how many messages earlier subscriptions have delivered
+	cancelled atomic.Bool   // by this command
+	ended     chan struct{} // closed when all its deliveries are in the inbox
 }
 
 // firstPrefetch returns the prefetch count to begin with. A stream counts no deliveries, and keeps its one subscription.
@@ -107,17 +108,38 @@ func (k *consumer) releaseHeld() error {
 	}
 	k.resizeAt = time.Now().Add(resizePause)
 	if k.output.taken > k.lastSafeAck() {
-		if err := k.subscribe(k.nextPrefetch()); err != nil {
+		if err := k.narrowSubscription(); err != nil {
 			return err
 		}
 	}
 	return k.acknowledge(k.output.taken)
 }
 
-// subscribe starts a subscription. It cancels the previous one afterwards, because an auto-delete queue ends with its last consumer.
+// narrowSubscription replaces a subscription near the end of --count. The pause may only have been the network's, so the old
+// subscription may still deliver all the rest. It therefore ends first, unless the queue might end with it.
+func (k *consumer) narrowSubscription() error {
+	if !k.queueStays {
+		return k.subscribe(k.nextPrefetch())
+	}
+	if err := k.cancel(k.sub); err != nil {
+		return err
+	}
+	<-k.sub.ended
+	missing := k.count - k.arrived()
+	if missing <= 0 {
+		k.sub.prefetch = 0 // no acknowledgement can bring another message
+		return nil
+	}
+	return k.subscribe(min(k.nextPrefetch(), missing))
+}
+
+// arrived returns how many messages the command has got so far.
+func (k *consumer) arrived() int64 { return k.output.written + int64(len(k.inbox.ordered)) }
+
+// subscribe starts a subscription. It cancels a previous one afterwards, because an auto-delete queue ends with its last consumer.
 func (k *consumer) subscribe(prefetch int64) error {
 	previous := k.sub
-	sub := &subscription{tag: "amqpd-consume", prefetch: prefetch, before: k.output.written}
+	sub := &subscription{tag: "amqpd-consume", prefetch: prefetch, before: k.arrived(), ended: make(chan struct{})}
 	if previous != nil {
 		sub.number = previous.number + 1
 		sub.tag += "-" + strconv.Itoa(sub.number)
@@ -137,6 +159,7 @@ func (k *consumer) subscribe(prefetch int64) error {
 	}
 	k.sub = sub
 	go func() {
+		defer close(sub.ended)
 		for d := range deliveries {
 			k.inbox.add(&d)
 		}
@@ -152,7 +175,9 @@ func (k *consumer) subscribe(prefetch int64) error {
 
 // cancel ends a subscription. Its unacknowledged messages stay with the channel.
 func (k *consumer) cancel(sub *subscription) error {
-	sub.cancelled.Store(true)
+	if sub.cancelled.Swap(true) {
+		return nil
+	}
 	if err := k.ch.Cancel(sub.tag, false); err != nil {
 		return k.ch.explain(err)
 	}
