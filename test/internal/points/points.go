@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -129,10 +130,20 @@ func (s *Standby) Read(p standby.Point) Contents {
 }
 
 // Equals takes a point, and fails unless the point equals a full backup of a node that no client changes meanwhile.
-func (s *Standby) Equals(n *node.Node) standby.Point {
+//
+// A node does some work a moment after a client has left, such as deleting its queues. So the point is taken between two
+// backups, and only a point whose two backups are equal is judged.
+func (s *Standby) Equals(n *node.Node) (p standby.Point) {
 	s.t.Helper()
-	p := s.Take()
-	got, want := s.Read(p), readArchive(s.t, bytes.NewReader(n.Ask(http.MethodGet, "/api/backup", "")))
+	backup := func() Contents { return readArchive(s.t, bytes.NewReader(n.Ask(http.MethodGet, "/api/backup", ""))) }
+	var want Contents
+	must.Await(s.t, func() (bool, any) {
+		before := backup()
+		p = s.Take()
+		want = backup()
+		return maps.EqualFunc(before, want, slices.Equal), "the node keeps changing"
+	})
+	got := s.Read(p)
 	for source, lines := range want {
 		if !slices.Equal(got[source], lines) {
 			s.t.Errorf("%s: the point has %d lines, and a backup %d:\n%.1000q\n%.1000q", source, len(got[source]), len(lines), got[source], lines)
