@@ -33,6 +33,7 @@ type queueEnd struct {
 	endReason       undelivered.Cause // of the delete that is proposed or committed; 0 if a client has asked
 
 	retired      bool
+	uncounted    bool        // it is retired, but keeps its messages until retire has counted them
 	undefined    bool        // it is retired only in memory; see retireInMemory
 	ignoresQuota atomic.Bool // an unconditional delete has retired it, so its dead letters pass max-stored-bytes
 

@@ -46,7 +46,7 @@ func (v *vhost) retireQueue(d *meta.Queue, todo *followUp) {
 		delete(q.exclusive.exclusive.queues, q)
 	}
 	q.mu.Lock()
-	q.retired = true
+	q.retired, q.uncounted = true, true
 	if q.deleting == 0 { // an unconditional delete lets its dead letters pass the quota
 		q.ignoresQuota.Store(true)
 	}
@@ -63,7 +63,7 @@ func (q *localQueue) retireInMemory() bool {
 	if q.endReason != undelivered.NodeExpired || q.leader != nil || q.delays != nil || !q.hasLetters() {
 		return false
 	}
-	q.retired, q.undefined = true, true
+	q.retired, q.uncounted, q.undefined = true, true, true
 	q.ignoresQuota.Store(true)
 	q.cancelDelete()
 	return true
@@ -80,6 +80,7 @@ func (q *localQueue) retire(t *batch) (ready int, consumers []*consumer) {
 	q.b.log.Info("a deleted queue stays under another name until its dead letters have arrived",
 		slog.String("vhost", q.vhost.name), slog.String("queue", q.name), slog.String("name", q.def.Load().Name))
 	ready = q.core.Ready() + q.core.Waiting()
+	q.uncounted = false
 	for _, c := range q.core.CancelAll(t.now) {
 		consumers = append(consumers, c.Owner.(*consumer))
 	}
@@ -94,7 +95,7 @@ func (q *localQueue) retire(t *batch) (ready int, consumers []*consumer) {
 // drainRetired takes the next step towards the deletion of a retired queue. REQUIRES mu.
 func (q *localQueue) drainRetired(t *batch) {
 	switch {
-	case q.core.Suspended(), q.core.HasDue(t.now), q.awaitsRestore():
+	case q.uncounted, q.core.Suspended(), q.core.HasDue(t.now), q.awaitsRestore():
 	case q.undefined && !q.owes(t.now, q.endReason):
 		q.b.workers.emptying.Add(func(t *batch) { q.remove(t) })
 	case !q.owes(t.now, q.endReason):

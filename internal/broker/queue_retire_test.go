@@ -135,3 +135,30 @@ func TestRetire_WhileTheTargetIsDown(t *testing.T) {
 		})
 	}
 }
+
+// A timer or the sender of dead letters can visit a retired queue before its deletion has counted the messages.
+func TestRetire_DeleteCountsWhatTheQueueHad(t *testing.T) {
+	t.Parallel()
+	timed(t, Options{}, func(t *testing.T, b *Broker, k *client) {
+		k.guest().durable(1, "source", lettersToWork.With("x-queue-type", amqp.LongStr("quorum")).
+			With("x-dead-letter-strategy", amqp.LongStr("at-least-once")).With("x-overflow", amqp.LongStr("reject-publish")))
+		die(k, 0, 3) // they wait for the queue work
+		fillQueue(k, "source", 5, persistent)
+		w := b.acquire()
+		defer b.release(w)
+		todo, err := b.proposeDelete(b.queue("/", "source").here(), w, condition{ifUnused: true})
+		if err != nil || len(todo.retired) != 1 {
+			t.Fatalf("%d queues are retired: %v", len(todo.retired), err)
+		}
+		q, visitor := todo.retired[0], b.acquire()
+		q.mu.Lock()
+		q.drainRetired(visitor)
+		q.mu.Unlock()
+		b.release(visitor)
+		counted := -1
+		b.finish(w, todo, func(ready int) { counted = ready })
+		if counted != 5 {
+			t.Errorf("the deletion has counted %d messages, want 5", counted)
+		}
+	})
+}
