@@ -12,8 +12,10 @@ import (
 
 	"amqpd/amqp"
 	"amqpd/internal/api"
+	"amqpd/internal/auth"
 	"amqpd/internal/broker"
 	"amqpd/mgmt/jsonshape"
+	"amqpd/mgmt/preview"
 )
 
 var binInputs = []input{
@@ -27,14 +29,37 @@ var binInputs = []input{
 var undoInputs = []input{
 	{name: "to", kind: "string", doc: "A queue for the messages, or a stream for those of a stream, which is declared if it is missing; default: where they came from"},
 	{name: "vhost", kind: "string", doc: "The virtual host of that queue, or another name for a deleted virtual host; default: the removal's own"},
+	{name: "access", kind: "boolean", doc: "Also bring back users and permissions"},
+}
+
+var changedObjectMembers = []input{
+	{name: "type", kind: "string", doc: "vhost, user, permission, topic-permission, global-parameter, parameter, policy, operator-policy, exchange, queue or binding"},
+	{name: "vhost", kind: "string", doc: "Its virtual host, or empty"},
+	{name: "name", kind: "string", doc: "Its name; for a binding the destination, and for a permission the user"},
+	{name: "text", kind: "string", doc: "Names it for people"},
+	{name: "deleted", kind: "boolean", doc: "Whether the change has deleted it, as opposed to overwriting it"},
+	{name: "was", kind: "object", doc: "Its settings before the change, without passwords and secrets; only in a list for one ID"},
+	{name: "is", kind: "object", doc: "The same for now, if it exists"},
+}
+
+var undoPreviewSchema = resourceSchema{
+	name: "UndoPreview",
+	shown: []input{
+		{name: "warnings", kind: "array", doc: "A sentence for each way in which the old definitions cost replicas or messages", required: true},
+		{name: "declared", kind: "integer", doc: "The definitions that the undo would restore", required: true},
+		{name: "skipped", kind: "array", doc: "A sentence for each definition that would stay in the bin", required: true},
+		{name: "needs_access", kind: "integer", doc: "Those of the skipped definitions that return with access", required: true},
+		{name: "paused", kind: "array", doc: "The links that would return paused", required: true},
+	},
+	get: []string{"POST /api/bin/{id}/preview"},
 }
 
 var removalSchema = resourceSchema{
 	name: "Removal",
 	shown: []input{
 		{name: "id", kind: "string", doc: "Names the removal on every node", required: true},
-		{name: "reason", kind: "string", doc: "purged, discarded, deleted, history, limit-lowered, dead-letters, reset or undefined", required: true},
-		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, stream, exchange, vhost or directory", required: true},
+		{name: "reason", kind: "string", doc: "purged, discarded, deleted, history, changed, limit-lowered, dead-letters, reset or undefined", required: true},
+		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, stream, exchange, vhost or directory; definitions for a change", required: true},
 		{name: "vhost", kind: "string", doc: "The virtual host, or empty if it is not known", required: true},
 		{name: "queue", kind: "string", doc: "The name of the queue or exchange, or empty", required: true},
 		{name: "messages", kind: "integer", doc: "The messages that an undo would return", required: true},
@@ -49,6 +74,10 @@ var removalSchema = resourceSchema{
 		{name: "incomplete", kind: "boolean", doc: "Whether a failure has kept some of its messages from reaching the bin"},
 		{name: "vhost_replaced", kind: "boolean", doc: "Whether the name of its virtual host now belongs to a new one"},
 		{name: "steps", kind: "array", doc: "For the directory of a reset, the commands that bring its messages back; otherwise empty"},
+		{name: "objects", kind: "array", doc: "The definitions that a change has deleted or overwritten, or the links and permissions of a deleted virtual host", members: changedObjectMembers},
+		{name: "added", kind: "array", doc: "The first definitions that an operation has added, which an undo leaves alone", members: changedObjectMembers},
+		{name: "operation", kind: "string", doc: "The kind of the operation that has made a change, such as apply or import, or empty"},
+		{name: "by_client", kind: "boolean", doc: "Whether the change has what one user has removed over a messaging protocol within a minute"},
 	},
 	list: []string{"GET /api/bin"},
 }
@@ -59,19 +88,22 @@ var undoneSchema = resourceSchema{
 		{name: "returned", kind: "integer", doc: "The messages that are back in a queue", required: true},
 		{name: "expired", kind: "integer", doc: "Those of them whose TTL had run out, so that their queue dead-letters them at once"},
 		{name: "damaged", kind: "integer", doc: "The messages that could not be read"},
-		{name: "declared", kind: "integer", doc: "The queues, bindings and other definitions that were missing"},
+		{name: "declared", kind: "integer", doc: "The queues, bindings and other definitions that are restored"},
+		{name: "retained", kind: "integer", doc: "The retained messages of a virtual host that are back"},
 		{name: "rolled_back", kind: "integer", doc: "The messages that do not return, because their rollback was confirmed meanwhile"},
 		{name: "duplicates", kind: "integer", doc: "The messages that stay in the bin, because their queue knows their deduplication keys"},
 		{name: "duplicate_keys", kind: "array", doc: "The first few of those keys"},
 		{name: "left", kind: "integer", doc: "The messages that are still in the bin, for example because they found no room"},
 		{name: "problems", kind: "array", doc: "Why the undo has to be repeated"},
-		{name: "skipped", kind: "array", doc: "The bindings and policies that could not be brought back"},
-		{name: "permissions", kind: "array", doc: "What users were allowed in a deleted virtual host. The undo does not grant them", members: []input{
+		{name: "skipped", kind: "array", doc: "A sentence for each definition that is still in the bin"},
+		{name: "needs_access", kind: "integer", doc: "Those of the skipped definitions that return with access"},
+		{name: "paused", kind: "array", doc: "The links that are back, and wait to be resumed"},
+		{name: "added", kind: "array", doc: "The first definitions that the operation had added, and that stay", members: changedObjectMembers},
+		{name: "permissions", kind: "array", doc: "What users were allowed in a virtual host that release 0.10.0 has deleted. The undo does not grant them", members: []input{
 			{name: "user", kind: "string", doc: "The user"},
 			{name: "configure", kind: "string", doc: "The pattern of the configure permission"},
 			{name: "write", kind: "string", doc: "The pattern of the write permission"},
 			{name: "read", kind: "string", doc: "The pattern of the read permission"},
-			{name: "topics", kind: "array", doc: "The topic permissions that restricted the user, if any, each with exchange, write and read"},
 		}},
 	},
 	get: []string{"POST /api/bin/{id}/undo"},
@@ -82,6 +114,7 @@ func (c *call) binUser() broker.BinUser {
 	return broker.BinUser{
 		Who:           c.requester(),
 		Administrator: c.isAdministrator(),
+		Policymaker:   c.tags.Has(auth.Policymaker),
 		Outside:       c.user.Outside.Decides(),
 		Agent: func(vhost string) (*broker.Agent, error) {
 			return c.s.broker.AsUser(c.requester(), c.user, c.peer(), vhost)
@@ -106,7 +139,8 @@ func getBin(c *call) error {
 	}
 	removals, missing := c.s.broker.Removals(c.binUser(), scope, c.query("id"))
 	for i := range removals {
-		removals[i].Steps = append([]string{}, removals[i].Steps...)
+		r := &removals[i]
+		r.Steps, r.Objects, r.Added = orEmpty(r.Steps), orEmpty(r.Objects), orEmpty(r.Added)
 	}
 	if len(missing) > 0 {
 		c.w.Header().Set(api.MissingNodesHeader, strings.Join(missing, ", "))
@@ -126,10 +160,8 @@ func undoRemoval(c *call) error {
 	if err != nil {
 		return binError(err)
 	}
-	done.Problems = append([]string{}, done.Problems...)
-	done.Keys = append([]string{}, done.Keys...)
-	done.Skipped = append([]string{}, done.Skipped...)
-	done.Permissions = append([]api.FormerPermission{}, done.Permissions...)
+	done.Problems, done.Keys, done.Skipped = orEmpty(done.Problems), orEmpty(done.Keys), orEmpty(done.Skipped)
+	done.Paused, done.Added, done.Permissions = orEmpty(done.Paused), orEmpty(done.Added), orEmpty(done.Permissions)
 	shortfall := done.Shortfall()
 	if shortfall == "" {
 		return c.marshalled(done)
@@ -143,6 +175,28 @@ func undoRemoval(c *call) error {
 		return err
 	}
 	return c.respond(http.StatusConflict, func(e *encoder) { jsonshape.JSONText(text).Write(e, nil) })
+}
+
+// orEmpty returns a list that JSON shows as [] and not as null.
+func orEmpty[T any](list []T) []T { return append([]T{}, list...) }
+
+// previewUndo handles POST /api/bin/{id}/preview. An old policy or argument can drop messages like a new one.
+func previewUndo(c *call) error {
+	to, err := c.undoRequest()
+	if err != nil {
+		return err
+	}
+	trial, done, err := c.s.broker.TryUndo(c.binUser(), c.path("id"), to)
+	if err != nil {
+		return binError(err)
+	}
+	if err := c.takeTurn(); err != nil {
+		return err
+	}
+	p := preview.Of(preview.Change{Trial: trial, Vhosts: trial.Vhosts, Counts: c.presentCounts()})
+	return c.marshalled(api.UndoPreview{
+		Warnings: orEmpty(p.Warnings()), Declared: done.Declared, Skipped: orEmpty(done.Skipped), NeedsAccess: done.NeedsAccess, Paused: orEmpty(done.Paused),
+	})
 }
 
 // undoRequest reads the body of an undo. An empty name is refused, because it usually comes from an unset variable, and the
@@ -164,7 +218,8 @@ func (c *call) undoRequest() (to broker.UndoRequest, err error) {
 			return to, badRequest("%s cannot be empty; leave it out for the default", key)
 		}
 	}
-	return to, nil
+	to.Access, err = b.flag("access", false)
+	return to, err
 }
 
 // withoutTimeouts lets a request work for any time. The context ends when the client leaves or the server stops.

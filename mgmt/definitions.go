@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 
+	"amqpd/internal/api/audit"
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/plumbing/textfile"
@@ -50,7 +51,10 @@ func importDefinitions(c *call) error {
 		return importError(err)
 	}
 	c.warn(warnings...)
-	c.audited("definitions.import", o.Vhost, "", fmt.Sprintf("octets=%d", len(file)))
+	c.s.broker.Audit(broker.AuditEvent{
+		Actor: c.actor(), Action: "definitions.import", Vhost: o.Vhost, Detail: fmt.Sprintf("octets=%d", len(file)),
+		Facts: audit.Facts{Removal: c.actor().RemovalID()},
+	})
 	if redirect != "" {
 		c.w.Header().Set("Location", redirect)
 		c.w.Header().Set("Content-Length", "0")

@@ -28,6 +28,7 @@ type call struct {
 	user          auth.User // the caller; empty on an open route
 	tags          auth.Tags
 	loginFailed   bool
+	requestID     string             // see broker.Actor.Request
 	isOperator    bool               // the caller is the local operator, not a user
 	session       *sessionID         // the caller's session; nil for password logins
 	presented     credentials        // what the caller logged in with

@@ -2,6 +2,7 @@ package mgmt
 
 import (
 	"context"
+	"crypto/rand"
 	"net"
 
 	"amqpd/internal/auth"
@@ -48,10 +49,14 @@ func (c *call) requester() broker.Actor {
 
 // actor returns the caller as it appears in the audit log.
 func (c *call) actor() broker.Actor {
-	if o := c.operator(); o != nil {
-		return broker.Actor{User: c.user.Name, Peer: o.peer, Via: "socket", Operator: c.isOperator, Operation: c.operation()}
+	if c.requestID == "" && c.isWrite() {
+		c.requestID = rand.Text()
 	}
-	return broker.Actor{User: c.user.Name, Peer: c.r.RemoteAddr, Via: "http", Operator: c.isOperator, Operation: c.operation()}
+	who := broker.Actor{User: c.user.Name, Peer: c.r.RemoteAddr, Via: "http", Operator: c.isOperator, Operation: c.operation(), Request: c.requestID}
+	if o := c.operator(); o != nil {
+		who.Peer, who.Via = o.peer, "socket"
+	}
+	return who
 }
 
 // loopback is the address used for the operator.

@@ -158,7 +158,7 @@ var operationBodies = []requestBody{
 		routes: []string{"POST /api/topology/batch"}, members: batchInputs,
 		example: `{"requests":[{"method":"PUT","path":"/api/queues/%2F/invoices","body":{"durable":true}}]}`,
 	},
-	{routes: []string{"POST /api/bin/{id}/undo"}, members: undoInputs, closed: true, example: `{"to":"orders.check","vhost":"/"}`},
+	{routes: []string{"POST /api/bin/{id}/undo", "POST /api/bin/{id}/preview"}, members: undoInputs, closed: true, example: `{"to":"orders.check","vhost":"/"}`},
 	{routes: []string{"PUT /api/health/mutes/{id}"}, members: muteInputs, closed: true, example: `{"seconds":3600,"reason":"planned import"}`},
 	{
 		name: "NodeActionRequest", routes: []string{"POST /api/nodes/{node}/actions"},

@@ -27,6 +27,7 @@ var resourceSchemas = []resourceSchema{
 	replicaReportSchema,
 	removalSchema,
 	undoneSchema,
+	undoPreviewSchema,
 	{
 		name:    "Queue",
 		example: `{"durable":true,"auto_delete":false,"arguments":{"x-queue-type":"quorum"},"node":"amqpd@n1"}`,

@@ -204,6 +204,7 @@ var routes = []route{
 	// The bin (bin.go).
 	{"GET", "/api/bin", anyLogin, 0, getBin, "The removals that can be undone, newest first; the header Amqpd-Missing-Nodes names nodes that did not answer; not in RabbitMQ"},
 	{"POST", "/api/bin/{id}/undo", anyLogin, 0, undoRemoval, "Undo a removal; 409, with the same counts, unless all is back; not in RabbitMQ"},
+	{"POST", "/api/bin/{id}/preview", anyLogin, 0, previewUndo, "What the undo of a removal would do to the definitions, and what that would cost; not in RabbitMQ"},
 	{"DELETE", "/api/bin/{id}", anyLogin, 0, forgetRemoval, "Erase a removal; not in RabbitMQ"},
 
 	// Backups (backup.go).

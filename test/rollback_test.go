@@ -55,6 +55,8 @@ var sinceRelease = map[string]decision{
 	"x-amqpd-former-arguments": {heldBy: "FeatureFormerArguments"},
 
 	"FeatureBinKeeps": {heldBy: "FeatureBinKeeps"},
+	"Expect":          {heldBy: "FeatureBinKeeps"},
+	"bin-take":        {harmless: "a node without it has no edits, and only keeps listing a deleted queue that is back"},
 	"bin-outlook":     {harmless: "a node without it gives no outlook"},
 	"bin-facts":       {harmless: "it is asked only when all nodes have it, and the last release drops the notes of facts from its bin"},
 

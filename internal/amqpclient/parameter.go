@@ -37,19 +37,19 @@ func Faults(name string, value map[string]any, keys []Key, mandatory ...string) 
 		}
 	}
 	if len(unknown) > 0 {
-		faults = append(faults, "Unrecognised terms "+policy.PairsTerm(hideURIs(unknown).(map[string]any))+" in "+name)
+		faults = append(faults, "Unrecognised terms "+policy.PairsTerm(WithoutSecrets(unknown).(map[string]any))+" in "+name)
 	}
 	return faults
 }
 
 // Term returns a decoded value as an Erlang term for an error message, without what may be a password.
-func Term(v any) string { return policy.Term(hideURIs(v)) }
+func Term(v any) string { return policy.Term(WithoutSecrets(v)) }
 
 // secretKey matches the keys whose values may be secret, also if the key is misspelt.
 var secretKey = regexp.MustCompile(`(?i)pass|secret|token|authorization|^(dest.)?headers?$`)
 
-// hideURIs returns a copy of a decoded value without the texts that may hold a password.
-func hideURIs(v any) any {
+// WithoutSecrets returns a copy of a decoded value without the texts that may hold a password, such as its URIs.
+func WithoutSecrets(v any) any {
 	switch v := v.(type) {
 	case string:
 		if strings.Contains(v, "://") || strings.Contains(v, "@") {
@@ -58,13 +58,13 @@ func hideURIs(v any) any {
 	case []any:
 		list := make([]any, len(v))
 		for i := range v {
-			list[i] = hideURIs(v[i])
+			list[i] = WithoutSecrets(v[i])
 		}
 		return list
 	case map[string]any:
 		object := make(map[string]any, len(v))
 		for key := range v {
-			if object[key] = hideURIs(v[key]); secretKey.MatchString(key) {
+			if object[key] = WithoutSecrets(v[key]); secretKey.MatchString(key) {
 				object[key] = "..."
 			}
 		}
@@ -160,7 +160,7 @@ func URIsIn(vhost string, value json.RawMessage) (uris []URI) {
 func WithoutLogins(value json.RawMessage) json.RawMessage {
 	var decoded map[string]any
 	_ = exactjson.Decode(value, &decoded) // what is not an object is shown as an empty one
-	shown := hideURIs(decoded).(map[string]any)
+	shown := WithoutSecrets(decoded).(map[string]any)
 	for _, key := range []string{"src-uri", "dest-uri"} {
 		uris, err := ParseURIs(decoded[key])
 		if _, isList := decoded[key].([]any); err == nil && isList {

@@ -28,8 +28,11 @@ func (u *Undone) Shortfall() string {
 	if u.Damaged > 0 {
 		parts = append(parts, fmt.Sprintf("%d of the messages could not be read from the disk", u.Damaged))
 	}
-	if len(u.Skipped) > 0 {
-		parts = append(parts, fmt.Sprintf("%d of the definitions could not be brought back", len(u.Skipped)))
+	if u.NeedsAccess > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the definitions are users or permissions, which return only with --access", u.NeedsAccess))
+	}
+	if others := len(u.Skipped) - u.NeedsAccess; others > 0 {
+		parts = append(parts, fmt.Sprintf("%d of the definitions could not be brought back", others))
 	}
 	return strings.Join(parts, "; ")
 }

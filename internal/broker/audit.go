@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,6 +27,8 @@ type Actor struct {
 	Operator bool
 	// Operation is what the action is one step of, if anything.
 	Operation Operation
+	// Request is the same for all changes that one request makes, so that they form one removal in the bin. It may be "".
+	Request string
 	// Destroys is the number of messages that the requester has counted in a virtual host that it deletes. The broker itself
 	// knows only those of its own node.
 	Destroys *int64
@@ -37,6 +40,8 @@ type Actor struct {
 // nodeActor is the actor of automatic actions, such as expiring a queue or loading definitions at
 // start.
 var nodeActor = Actor{Via: "node"}
+
+func (a Actor) isNode() bool { return a.Via == nodeActor.Via && a.Peer == "" }
 
 // AuditEvent is one entry of the audit log. No field may contain a password, a password hash, or a
 // value that might contain either.
@@ -82,14 +87,14 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 	case meta.DeleteQueue, meta.DeleteQueues, meta.EndQueues:
 		lost := todo.lostMessages()
 		for _, q := range r.Removed.Queues {
-			b.auditDeletion(who, q, lost, todo.removals[deleted{"queue.delete", q.Vhost, q.Name}])
+			b.auditDeletion(who, q, lost, cmp.Or(todo.removals[deleted{"queue.delete", q.Vhost, q.Name}], todo.change))
 		}
 		return
 	}
 	level, changed := defs.AuditLevel(r)
 	if !changed && len(r.Placed)+len(r.Nodes) > 0 { // automatic placement changes are frequent
 		changed = true
-		if who == nodeActor {
+		if who.isNode() {
 			level = slog.LevelDebug
 		}
 	}
@@ -101,11 +106,11 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 	}
 	for _, c := range defs.Flatten(c, r.Unchanged) {
 		d := defs.Describe(c, names)
-		if who == nodeActor && d.Vhost == "" && (meta.IsFindingRecord(d.Object) || strings.HasPrefix(d.Object, meta.ImportRecordPrefix)) { // a mute and a hold have entries of their own
+		if who.isNode() && d.Vhost == "" && (meta.IsFindingRecord(d.Object) || strings.HasPrefix(d.Object, meta.ImportRecordPrefix)) { // a mute and a hold have entries of their own
 			continue
 		}
 		e := AuditEvent{Actor: who, Action: d.Action, Vhost: d.Vhost, Object: d.Object, Detail: d.Detail, Facts: defs.FactsOf(c)}
-		e.Facts.Removal = todo.removals[deleted{d.Action, d.Vhost, d.Object}]
+		e.Facts.Removal = cmp.Or(todo.removals[deleted{d.Action, d.Vhost, d.Object}], todo.change)
 		if _, deletes := c.(meta.DeleteVhost); deletes {
 			e.Facts.Messages = who.Destroys
 		}

@@ -3,6 +3,8 @@ package broker
 import (
 	"log/slog"
 	"sync"
+
+	"amqpd/internal/api/audit"
 )
 
 // An Operation is something that a person has asked for once, and that takes many changes, such as amqpd apply or a restore.
@@ -45,6 +47,7 @@ func (b *Broker) auditOperation(who Actor) {
 	if operation.ID == "" || !b.definitions.operations.isFirst(who.User, operation.ID) {
 		return
 	}
+	facts := audit.Facts{Removal: who.RemovalID()}
 	who.Operation = Operation{}
-	b.audit(slog.LevelInfo, AuditEvent{Actor: who, Action: "operation." + operation.Kind, Object: operation.Name})
+	b.audit(slog.LevelInfo, AuditEvent{Actor: who, Action: "operation." + operation.Kind, Object: operation.Name, Facts: facts})
 }

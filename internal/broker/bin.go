@@ -9,13 +9,14 @@ import (
 	"amqpd/internal/api/archive"
 	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/limits/alarm"
+	"amqpd/internal/broker/sessions/retained"
 	"amqpd/internal/broker/stats/diskuse"
 	"amqpd/internal/plumbing/budget"
 	"amqpd/queue/way"
 )
 
 // This file is the broker's side of package bin. bin_leave.go, bin_keep.go and bin_deletion.go put messages into the bin.
-// bin_undo.go and bin_forget.go have what users do with it.
+// bin_change.go puts definitions there. bin_list.go, bin_undo.go, bin_restore.go and bin_forget.go have what users do with the bin.
 
 // BinStats has the totals of this node's bin.
 type BinStats = bin.Stats
@@ -115,6 +116,10 @@ func (h binHost) Outlook(of bin.Target) api.Outlook {
 		return api.HasNoRoom
 	}
 	return api.HasRoom
+}
+
+func (h binHost) ReturnRetained(deleted bin.Tenant, to bin.Target) (int64, error) {
+	return h.b.table.Revive(retained.Vhost{Name: deleted.Vhost, Birth: deleted.Birth}, retained.Vhost{Name: to.Vhost, Birth: to.Birth})
 }
 
 // vhostOf returns the virtual host of a target.

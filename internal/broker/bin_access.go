@@ -16,10 +16,11 @@ import (
 // To see a message, the user needs the read permission on the name of its queue or exchange, and that permission must be unchanged
 // since before the message left. To undo or forget a removal, the user also needs configure and write. If the removal's virtual
 // host is gone, or its name has gone to a new one, the present permissions say nothing about the old messages. Administrators
-// see everything.
+// see everything. For a lost definition, the user needs the rights to see and to set such an object by hand (bin_restore.go).
 type BinUser struct {
 	Who           Actor
 	Administrator bool
+	Policymaker   bool
 	// Outside means that a token or a directory grants the user's permissions. Nothing says since when, so such a user sees only
 	// its own purges and deletions.
 	Outside bool
@@ -80,13 +81,9 @@ func (a *binAccess) may(vhost string, kind api.RemovedKind, name string, rights 
 	if kind == api.RemovedStream {
 		kind = api.RemovedQueue
 	}
-	agent, known := a.agents[vhost]
-	if !known {
-		agent, _ = a.Agent(vhost)
-		a.agents[vhost] = agent
-	}
+	agent := a.agentIn(vhost)
 	if agent == nil {
-		return amqp.AccessRefused(0, "access to vhost '%s' refused for user '%s'", vhost, a.Who.User)
+		return a.refusedIn(vhost)
 	}
 	return agent.withChannel(func(ch *channel) error {
 		for _, right := range rights {
@@ -96,6 +93,20 @@ func (a *binAccess) may(vhost string, kind api.RemovedKind, name string, rights 
 		}
 		return nil
 	})
+}
+
+// agentIn returns the user's agent in a virtual host, or nil if the user may not enter that.
+func (a *binAccess) agentIn(vhost string) *Agent {
+	agent, known := a.agents[vhost]
+	if !known {
+		agent, _ = a.Agent(vhost)
+		a.agents[vhost] = agent
+	}
+	return agent
+}
+
+func (a *binAccess) refusedIn(vhost string) error {
+	return amqp.AccessRefused(0, "access to vhost '%s' refused for user '%s'", vhost, a.Who.User)
 }
 
 // hasItsVhost reports whether the virtual host from which a removal has taken messages still exists.
@@ -108,7 +119,7 @@ func (a *binAccess) hasItsVhost(r *bin.Record) bool {
 func (a *binAccess) sees(r *bin.Record) bool {
 	isHistory := r.Reason == api.History
 	switch {
-	case a.Administrator:
+	case a.Administrator, r.Reason == api.Changed: // each definition of a change is judged by itself
 		return true
 	case !a.hasItsVhost(r), a.Outside && (isHistory || r.User != a.Who.User), !isHistory && r.At < a.since[r.Vhost]:
 		return false
@@ -127,7 +138,7 @@ func (a *binAccess) readsEveryKey(r *bin.Record) bool {
 
 // mayChange returns an error unless a user who sees a removal may also undo and forget it.
 func (a *binAccess) mayChange(r *bin.Record) error {
-	if !a.hasItsVhost(r) { // only an administrator sees it
+	if !a.hasItsVhost(r) || r.Reason == api.Changed { // only an administrator sees the first, and mayRestore judges the second
 		return nil
 	}
 	return a.may(r.Vhost, r.Kind, r.Name, read, configure, write)

@@ -29,7 +29,7 @@ func (b *Broker) vhostDeletionID(v *meta.Vhost) string {
 type deleted struct{ action, vhost, object string }
 
 // beginDeletions begins the removals for what a change deletes. Call it before the objects are removed. REQUIRES definitions.
-func (b *Broker) beginDeletions(c *applied, removed *meta.Objects, todo *followUp) {
+func (b *Broker) beginDeletions(t *batch, c *applied, removed *meta.Objects, todo *followUp) {
 	if len(removed.Vhosts)+len(removed.Queues)+len(removed.Exchanges) == 0 || b.BinTime() == 0 {
 		return
 	}
@@ -40,7 +40,8 @@ func (b *Broker) beginDeletions(c *applied, removed *meta.Objects, todo *followU
 			ID: b.vhostDeletionID(v), Reason: api.Deleted, At: b.clock(), User: c.who.User,
 			Cluster: b.ClusterID(), Vhost: name, Birth: v.Birth, Kind: api.RemovedVhost, InVhost: true, Durable: true,
 		}
-		r.Definitions, r.Permissions = bin.DeletedVhost(v, c.before)
+		b.keepEditsOfVhost(t, r, c.before)
+		r.Definitions, r.Bare = bin.DeletedVhost(v, c.before), b.keepsNoRetained(name, c.before)
 		for d := range c.before.Queues(name) {
 			r.Queues = append(r.Queues, d.ID)
 		}
@@ -69,6 +70,24 @@ func (b *Broker) beginDeletions(c *applied, removed *meta.Objects, todo *followU
 			todo.removals[deleted{"exchange.delete", x.Vhost, x.Name}] = b.deletionID(x.Vhost, x.Name, x.ID)
 		}
 	}
+}
+
+// keepEditsOfVhost adds the links and the permissions of a deleted virtual host to its removal. REQUIRES definitions.
+func (b *Broker) keepEditsOfVhost(t *batch, r bin.Record, before *meta.View) {
+	r.Durable = false // the part lasts for as long as it has edits
+	t.inGroup(func(g *store.Group) { b.bin.KeepEdits(g, r, bin.LostWithVhost(r.Vhost, before)) })
+}
+
+// keepsNoRetained reports whether a policy keeps the messages of an exchange out of the bin, so that a virtual host's retained
+// messages, which may have come through any exchange, stay out too.
+func (b *Broker) keepsNoRetained(vhost string, before *meta.View) bool {
+	v := b.vhost(vhost)
+	for x := range before.Exchanges(vhost) {
+		if v == nil || v.keepsNothingOf(x.Name) {
+			return true
+		}
+	}
+	return false
 }
 
 // beginDeletion returns the fill for a queue that leaves the definitions or is retired, and begins the removal if necessary. It

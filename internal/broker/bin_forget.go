@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"amqpd/amqp"
 	"amqpd/internal/api"
 	"amqpd/internal/broker/bin"
 	"amqpd/internal/broker/peers/peer"
@@ -15,7 +16,11 @@ import (
 // ForgetRemoval erases a removal, and returns the number of the erased messages. For a deleted queue or virtual host, that includes
 // its earlier removals. The error is an *amqp.Error or wraps ErrUnavailable.
 func (b *Broker) ForgetRemoval(u BinUser, id string) (messages int64, err error) {
-	r, err := b.binAccess(u).find(id)
+	a := b.binAccess(u)
+	r, err := a.find(id)
+	if err == nil {
+		err = a.mayForgetLosses(r)
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -26,7 +31,10 @@ func (b *Broker) ForgetRemoval(u BinUser, id string) (messages int64, err error)
 	for _, node := range r.Nodes { // these go last, so that the user can repeat a request that has failed
 		shares = append(shares, shareName{node, id})
 	}
-	mayBeElsewhere := r.Reason == api.Deleted || r.Reason == api.History
+	if r.Kind == api.RemovedVhost {
+		b.forgetEditsOf(&erasure)
+	}
+	mayBeElsewhere := r.Reason == api.Deleted || r.Reason == api.History || r.record.IsSpread
 	if missing = slices.Concat(missing, r.missing); len(missing) > 0 && mayBeElsewhere {
 		err = b.storeErasure(&erasure, missing)
 	}
@@ -45,6 +53,38 @@ func (b *Broker) ForgetRemoval(u BinUser, id string) (messages int64, err error)
 	return max(messages, r.Messages), nil
 }
 
+// mayForgetLosses returns an error unless the user could undo the whole of a change.
+func (a *binAccess) mayForgetLosses(r *removal) error {
+	if r.hidesLosses {
+		return amqp.AccessRefused(0, "the removal '%s' also has definitions that user '%s' may not see", r.ID, a.Who.User)
+	}
+	for i := 0; i < len(r.losses) && r.Reason == api.Changed; i++ {
+		if err := a.mayRestore(&r.losses[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// forgetEditsOf takes the definitions of an erased virtual host out of the changes in the bins.
+func (b *Broker) forgetEditsOf(e *meta.Erasure) {
+	shares, _ := b.bin.Shares(bin.Query{Scope: bin.Scope{Vhost: e.Vhost}, Histories: true})
+	for _, node := range slices.Sorted(maps.Keys(shares)) {
+		for _, s := range shares[node] {
+			losses, _ := bin.Decode(nil, s.Edits)
+			taking := bin.Taking{ID: s.ID}
+			for _, l := range losses {
+				if s.Reason == api.Changed && l.Vhost == e.Vhost && l.Birth == e.Birth {
+					taking.Keys = append(taking.Keys, l.Edit.Key)
+				}
+			}
+			if len(taking.Keys) > 0 {
+				_ = b.bin.TakeOn(node, taking) // the erasure of that node's messages follows, and reports its silence
+			}
+		}
+	}
+}
+
 // shareName names one node's share of a removal.
 type shareName struct{ node, id string }
 
@@ -54,7 +94,7 @@ func (b *Broker) sharesCoveredBy(e *meta.Erasure) (covered []shareName, missing 
 		return nil, nil
 	}
 	for _, scope := range []bin.Scope{{Vhost: e.Vhost, Name: e.Name}, {Unnamed: true}} {
-		shares, silent := b.bin.Shares(bin.Query{Scope: scope, Histories: true})
+		shares, silent := b.bin.Shares(bin.Query{Scope: scope, Histories: true, OmitsChanges: true})
 		missing = append(missing, silent...)
 		for _, node := range slices.Sorted(maps.Keys(shares)) {
 			for _, s := range shares[node] {

@@ -46,6 +46,7 @@ type followUp struct {
 	late       meta.Objects               // see applyLatePolicies
 	vhostFills []*bin.Fill                // of deleted virtual hosts; an element is nil if the bin has no room
 	removals   map[deleted]string         // the IDs in the bin, for the audit log
+	change     string                     // the ID of the removal that has the lost definitions, or ""
 	lsn        store.LSN
 }
 
@@ -249,7 +250,8 @@ func (b *Broker) follow(c *applied, result *meta.Result, lsn store.LSN) followUp
 	todo, command := followUp{lsn: lsn}, c.command
 	b.closeBereftOwners(command, result.Removed.Queues)
 	t.noteEnds(command, result.Removed.Queues)
-	b.beginDeletions(c, &result.Removed, &todo)
+	b.beginDeletions(t, c, &result.Removed, &todo)
+	b.keepChange(t, c, result, &todo)
 	b.remove(&result.Removed, &todo)
 	for _, name := range result.Policies {
 		if v := b.vhost(name); v != nil {
@@ -283,6 +285,7 @@ func (b *Broker) follow(c *applied, result *meta.Result, lsn store.LSN) followUp
 		}
 	}
 	b.noteGrants(t, c.before, result)
+	b.noteUsers(t, c.before, result)
 	b.release(t)
 	if defs.ChangesAccess(result) {
 		b.access.epoch.Add(1)

@@ -323,9 +323,10 @@ func (b *Broker) Import(who Actor, r io.Reader, o ImportOptions) error {
 	t := b.acquire()
 	defer b.release(t)
 	t.who = who
-	if who.Operation.Kind == "" && who != nodeActor {
+	if who.Operation.Kind == "" && !who.isNode() {
 		t.who.Operation.Kind = "import"
 	}
+	t.who.Request = cmp.Or(who.Request, rand.Text()) // the bin also keeps what the definitions file of a start overwrites
 	commands, err := b.readDefinitions(r, o, b.log, nil)
 	if err != nil {
 		return err

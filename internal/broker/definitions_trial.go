@@ -19,6 +19,7 @@ type Trial struct {
 	Generation    int            // as in Broker.Generation
 	Skipped       []meta.Command // what an import leaves out, such as the PutQueue of a queue that exists
 	HashWarnings  []string       // about the users of an import whose password hashes cannot be verified
+	Vhosts        []string       // those in which an undo restores definitions
 
 	b             *Broker
 	before, after meta.Forecast

@@ -101,6 +101,12 @@ func (h retainedHost) Unreadable(err error, where ...slog.Attr) bool {
 	return h.b.unreadable(err, where...)
 }
 
+func (h retainedHost) KeepsDeleted(v retained.Vhost) bool {
+	h.b.definitions.Lock() // the change that has deleted the virtual host may not have begun its removal yet
+	defer h.b.definitions.Unlock()
+	return h.b.bin.KeepsRetained(h.b.vhostDeletionID(&meta.Vhost{Name: v.Name, Birth: v.Birth}))
+}
+
 func (h retainedHost) Record(ctx context.Context, timeout time.Duration, c meta.Command) error {
 	return h.b.record(ctx, timeout, c)
 }

@@ -58,7 +58,12 @@ func (b *Broker) Dropped(yield func(reason string, messages uint64) bool) {
 
 // isPrivate reports whether the queue is meant to end with one client or its session.
 func (q *localQueue) isPrivate() bool {
-	return q.exclusive != nil || strings.HasPrefix(q.name, "amq.") || strings.HasPrefix(q.name, protocol.SessionQueuePrefix)
+	return q.exclusive != nil || isPrivateName(q.name)
+}
+
+// isPrivateName reports whether the broker has named a queue, or keeps the queue for the session of an MQTT client.
+func isPrivateName(name string) bool {
+	return strings.HasPrefix(name, "amq.") || strings.HasPrefix(name, protocol.SessionQueuePrefix)
 }
 
 // noteDeleted records that n messages end with the queue, unless a client has asked for that. REQUIRES mu.

@@ -22,7 +22,8 @@ import (
 	"amqpd/internal/plumbing/terminal"
 )
 
-const undoHelp = `Bring back messages that have left without a consumer's acknowledgement, within a day.
+const undoHelp = `Bring back messages that have left without a consumer's acknowledgement, and definitions that were
+deleted or overwritten, within a day.
 
 A purge or a deletion is a removal of its own. The other persistent messages that a queue or an
 exchange has dropped are its history: those that expired, exceeded a limit, were rejected or
@@ -32,7 +33,11 @@ Without an ID, the command lists the bin, newest first: all virtual hosts, unles
 With an ID, it asks, declares what was deleted, and puts the messages back behind those that the
 queue has now. What finds no room stays in the bin, so you can repeat the command. A history's
 messages get a fresh TTL, and unroutable ones are routed again. A purged message that has expired
-stays in the bin, unless its queue has a dead-letter exchange or you name a queue with --to.`
+stays in the bin, unless its queue has a dead-letter exchange or you name a queue with --to.
+
+The bindings, policies, users and other definitions that one request, apply, import or restore has
+deleted or overwritten are one removal too. Its undo never overwrites a later change, and deletes
+nothing. Users and permissions return only with --access, and links return paused.`
 
 // undoPause is the time between two looks at the progress of an undo.
 const undoPause = 500 * time.Millisecond
@@ -40,24 +45,26 @@ const undoPause = 500 * time.Millisecond
 // undoer is amqpd undo, with its flags.
 type undoer struct {
 	consent
-	queue, to string
-	forget    bool
+	queue, to      string
+	forget, access bool
 }
 
 func undoCommand() *cobra.Command {
 	var u undoer
 	cmd := &cobra.Command{
 		Use:   "undo [ID]",
-		Short: "Bring back purged or dropped messages, and deleted queues",
+		Short: "Bring back lost messages, and deleted or overwritten definitions",
 		Long:  undoHelp,
 		Example: `  amqpd undo                                     # list what can be brought back
   amqpd undo 3f9c2a71b0de
   amqpd undo 3f9c2a71b0de --to orders.check      # into another queue, to look first
+  amqpd undo 3f9c2a71b0de --access               # with its users and permissions
   amqpd undo 3f9c2a71b0de --forget               # erase it now`,
 	}
 	cmd.Flags().StringVar(&u.queue, "queue", "", "list only the removals of the queue or exchange with this `name`")
 	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue` or stream, which is declared if it is missing")
 	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal, so that nobody can undo it")
+	cmd.Flags().BoolVar(&u.access, "access", false, "also bring back users and permissions")
 	newCommand(u.addFlags(cmd), u.run)
 	vhost := cmd.Flags().Lookup("vhost")
 	vhost.Usage, vhost.DefValue = "list only the virtual host with this `name`, find the queue of --to there, or give a deleted virtual host this name", ""
@@ -94,7 +101,7 @@ func (u *undoer) run(c *call, args []string) error {
 func (u *undoer) checkFlags(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
 	switch {
-	case len(args) == 0 && (given("to") || u.forget || u.yes || u.dryRun):
+	case len(args) == 0 && (given("to") || u.forget || u.access || u.yes || u.dryRun):
 		return usageError("ID is missing; amqpd undo without flags lists the removals with their IDs")
 	case len(args) > 0 && args[0] == "":
 		return usageError("ID cannot be empty")
@@ -102,6 +109,8 @@ func (u *undoer) checkFlags(cmd *cobra.Command, args []string) error {
 		return usageError("--queue only filters the list; --to names a queue for the messages")
 	case given("to") && u.forget:
 		return usageError("--forget erases the messages, so it cannot obey --to")
+	case u.access && (u.forget || given("to")):
+		return usageError("--access brings back users and permissions, so it goes neither with --forget nor with --to")
 	case given("to") && u.to == "":
 		return usageError("--to cannot be empty")
 	case given("queue") && u.queue == "":
@@ -143,7 +152,14 @@ func (u *undoer) list(c *call) error {
 	case len(l.Removals) == 0:
 		c.say("The bin has nothing that you may read.")
 	default:
+		omitted := 0
+		if c.vhost == "" {
+			l.Removals, omitted = withoutClientRoutine(l.Removals)
+		}
 		printRemovals(c, l.Removals)
+		if omitted > 0 {
+			c.say("The list leaves out %s by the same clients; --vhost lists all.", terminal.Counted(int64(omitted), "earlier change"))
+		}
 		for i := range l.Removals {
 			for _, sentence := range binnotes.Gaps(&l.Removals[i]) {
 				c.say("%s", sentence)
@@ -175,6 +191,12 @@ func printRemovals(c *call, removals []api.Removal) {
 			vhost += " (former)"
 		}
 		name, messages := cmp.Or(r.Queue, "-"), terminal.Number(r.Messages)
+		if r.Reason == api.Changed {
+			what, messages = cmp.Or(r.Operation, "changed")+": "+binnotes.Types(r.Objects), "-"
+		}
+		if r.Reason == api.Changed && len(r.Objects) == 1 {
+			name = r.Objects[0].Name
+		}
 		if r.Kind == api.RemovedDirectory {
 			what, name, messages = "reset node", strings.Join(r.Nodes, ", "), "-"
 		}
@@ -229,26 +251,38 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 		return u.showSteps(c, r)
 	case u.to == "" && r.Reason == api.Undefined:
 		return fmt.Errorf("the %s of these messages is not known, so name one with --to", r.Kind)
+	case u.to != "" && r.Reason == api.Changed:
+		return errors.New("the removal has definitions and no messages, so the command cannot obey --to")
 	case u.to != "" && r.Kind == api.RemovedVhost:
 		return errors.New("the messages of a virtual host return to their own queues, so the command cannot obey --to; --vhost gives it another name")
 	}
-	if proceed, err := c.confirmIn(cmp.Or(c.vhost, r.Vhost), u.consent, u.plan(r, cmp.Or(c.vhost, r.Vhost))); !proceed {
+	p := u.plan(r, cmp.Or(c.vhost, r.Vhost))
+	if err := u.addDefinitions(c, r, &p); err != nil {
+		return err
+	}
+	if proceed, err := c.confirmIn(cmp.Or(c.vhost, r.Vhost), u.consent, p); !proceed {
 		return err
 	}
 	done, err := u.send(c, r)
 	if err != nil {
 		return err
 	}
-	sentence := "Brought back " + terminal.Counted(done.Returned, "message")
-	if done.Declared > 0 {
-		sentence += ", and declared " + terminal.Counted(int64(done.Declared), "missing definition")
+	var counts []string
+	if done.Returned > 0 || r.Reason != api.Changed {
+		counts = append(counts, terminal.Counted(done.Returned, "message"))
 	}
-	if err := c.report(done, "%s.", sentence); err != nil {
+	if done.Retained > 0 {
+		counts = append(counts, terminal.Counted(done.Retained, "retained message"))
+	}
+	if done.Declared > 0 || r.Reason == api.Changed {
+		counts = append(counts, terminal.Counted(int64(done.Declared), "definition"))
+	}
+	if err := c.report(done, "Brought back %s.", strings.Join(counts, " and ")); err != nil {
 		return err
 	}
 	noteUndone(c, r, done)
 	switch shortfall := done.Shortfall(); {
-	case done.Left > 0 || len(done.Problems) > 0:
+	case done.Left > 0 || len(done.Problems) > 0 || len(done.Skipped) > 0:
 		return fmt.Errorf("the undo is not complete: %s. Once that is resolved, the same command continues with what amqpd undo still lists", shortfall)
 	case shortfall != "":
 		return fmt.Errorf("the undo is not complete: %s", shortfall)
@@ -289,7 +323,9 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	if r.Messages > 0 && r.Kind != api.RemovedStream {
 		p.losses = append(p.losses, "Consumers will get these messages, even those that an application or a restore has added again since, unless the queue deduplicates.")
 	}
-	if r.VhostReplaced && vhost == r.Vhost {
+	if r.VhostReplaced && r.Reason == api.Changed {
+		p.losses = append(p.losses, "A virtual host of these definitions was deleted since. Go on only if the one that has its name now is for the same people.")
+	} else if r.VhostReplaced && vhost == r.Vhost {
 		p.losses = append(p.losses, fmt.Sprintf("The virtual host %q was deleted since, and its name now belongs to a new one, which may have other users. "+
 			"To keep the messages from those, name another virtual host with --vhost. If an earlier undo has created it, go on.", r.Vhost))
 	}
@@ -310,10 +346,8 @@ func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	return p
 }
 
-// send asks the node for the undo, and waits for any time. The node stops when the request ends.
-func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
-	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
+// request returns the body of the undo and of its preview.
+func (u *undoer) request(c *call) object {
 	request := object{}
 	if u.to != "" {
 		request["to"] = u.to
@@ -321,9 +355,19 @@ func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
 	if c.vhost != "" {
 		request["vhost"] = c.vhost
 	}
+	if u.access {
+		request["access"] = true
+	}
+	return request
+}
+
+// send asks the node for the undo, and waits for any time. The node stops when the request ends.
+func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
+	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
 	endProgress := showUndoProgress(ctx, c, r)
 	done := new(api.Undone)
-	err := c.node.Do(ctx, http.MethodPost, path("bin", r.ID, "undo"), request, done)
+	err := c.node.Do(ctx, http.MethodPost, path("bin", r.ID, "undo"), u.request(c), done)
 	endProgress()
 	var refusal *nodeclient.Error
 	switch {
@@ -341,6 +385,9 @@ func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
 
 // showUndoProgress follows how a removal shrinks, until end is called.
 func showUndoProgress(ctx context.Context, c *call, r *api.Removal) (end func()) {
+	if r.Messages == 0 {
+		return func() {}
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	bar, ended := terminal.NewSteps(c.errOut, "Undoing", "message"), make(chan struct{})
 	look := func(ctx context.Context) {
@@ -386,23 +433,5 @@ func noteUndone(c *call, r *api.Removal, done *api.Undone) {
 	if r.NotKept > 0 {
 		c.say("%s", binnotes.Gaps(r)[0])
 	}
-	for _, definition := range done.Skipped {
-		c.say("Skipped: %s", definition)
-	}
-	if len(done.Permissions) > 0 {
-		c.say("The permissions are not back, because a name may be another user's by now. To grant them as they were, run:")
-	}
-	advise := func(command string, arguments ...string) {
-		words := []string{"amqpd ctl", command, "--vhost=" + terminal.ShellWord(cmp.Or(c.vhost, r.Vhost)), "--"}
-		for _, word := range arguments {
-			words = append(words, terminal.ShellWord(word))
-		}
-		c.say("  %s", strings.Join(words, " "))
-	}
-	for _, p := range done.Permissions {
-		for _, topic := range p.Topics { // these restrict the user, so they come before the permission
-			advise("set_topic_permissions", p.User, topic.Exchange, topic.Write, topic.Read)
-		}
-		advise("set_permissions", p.User, p.Configure, p.Write, p.Read)
-	}
+	noteDefinitions(c, done)
 }

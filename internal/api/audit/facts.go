@@ -10,8 +10,11 @@ import (
 type Facts struct {
 	// Messages is how many messages the action has removed or moved. It is nil if they were not counted.
 	Messages *int64 `json:"messages,omitempty"`
-	// Removal is the ID under which the bin has kept those messages, if it had room for them.
-	Removal  string `json:"removal,omitempty"`
+	// Removal is the ID under which the bin has kept those messages, or the lost definitions, if it had room for them.
+	Removal string `json:"removal,omitempty"`
+	// Definitions is how many definitions the removal had that an undo or an erasure was for.
+	Definitions int `json:"definitions,omitempty"`
+
 	Transfer string `json:"transfer,omitempty"` // what a transfer does: "move", "copy", "redrive" or "delete"
 	// Destination is the name of the queue or exchange that a move or a copy goes to.
 	Destination string `json:"destination,omitempty"`

@@ -33,6 +33,8 @@ type Host interface {
 	// FillStream adds a block to a stream that this node leads, if the stream is in the state that the step expects. It waits until
 	// the block is as safe as a confirmed message. For a step without a block it only returns the state.
 	FillStream(step StreamStep) StreamState
+	// ReturnRetained copies the retained messages of a deleted virtual host to the one of a target, and returns their number.
+	ReturnRetained(deleted Tenant, to Target) (int64, error)
 	// OpenStream ends the hold that the undo of a removal has on a stream.
 	OpenStream(to Target, removal string) error
 }
@@ -50,6 +52,7 @@ type Bin struct {
 	next         uint64                         // the sequence number of the next entry
 	removals     map[string]*removal            // by ID
 	named        map[string]map[string]*removal // the same, by the name of their first part. Each purge or deletion by a person asks for one name
+	byClients    map[string][]*removal          // the changes that clients have made, by virtual host and oldest first
 	facts        map[FactKind]*facts
 	used         usage
 	histories    usage // the part of used that histories hold
@@ -64,8 +67,10 @@ type Bin struct {
 // removal is this node's share of a removal. Bin.mu guards all fields but undoing.
 type removal struct {
 	id           string
-	parts        []*part // never shrinks, so that an undo can name a part by its index
-	byName       map[Target]*part
+	parts        []*part // shrinks only in a change, so that an undo of messages can name a part by its index
+	byName       map[partName]*part
+	lost         map[string]*part // the last part that has deleted or overwritten the definition with a key
+	added        int              // the definitions that its edits have added
 	used         usage
 	last         int64 // the time of its newest messages
 	undos        int   // calls of GiveBack that have not returned
@@ -81,6 +86,7 @@ type part struct {
 	of     *removal
 	blocks []*block // oldest first
 	files  files    // in place of blocks, or nil
+	edits  []Edit   // those of the record that no undo has restored yet
 	used   usage
 	stored store.Entry // of the record; its Seq is 0 while the record is only in memory
 
@@ -143,7 +149,7 @@ const partMemory = 900
 func (b *Bin) partFor(r *Record) *part {
 	x := b.removals[r.ID]
 	if x == nil {
-		x = &removal{id: r.ID, byName: map[Target]*part{}}
+		x = &removal{id: r.ID, byName: map[partName]*part{}}
 		b.removals[r.ID] = x
 		if b.named[r.Name] == nil {
 			b.named[r.Name] = map[string]*removal{}
@@ -154,13 +160,14 @@ func (b *Bin) partFor(r *Record) *part {
 		}
 	}
 	x.last = max(x.last, r.At)
-	name := Target{Kind: r.Kind, Name: r.Name}
+	name := r.name()
 	p := x.byName[name]
 	if p == nil {
 		p = &part{Record: *r, of: x}
 		x.parts, x.byName[name] = append(x.parts, p), p
 		size := int64(len(r.Definitions) + 8*len(r.Queues) + partMemory)
 		b.count(p, usage{records: size, memory: size}, 1)
+		b.takeInEdits(p)
 	}
 	return p
 }
@@ -169,7 +176,7 @@ func (b *Bin) partFor(r *Record) *part {
 // has not kept. REQUIRES Bin.mu.
 func (x *removal) isSpent() bool {
 	return x.used.messages == 0 && x.undos == 0 && !slices.ContainsFunc(x.parts, func(p *part) bool {
-		return p.isFilling() || p.files != nil || (p.isHistory() && p.cut.value > 0) || (p.hasDefinitions() && !p.undone)
+		return len(p.edits) > 0 || p.isFilling() || p.files != nil || (p.isHistory() && p.cut.value > 0) || (p.hasDefinitions() && !p.undone)
 	})
 }
 
@@ -194,6 +201,7 @@ func (b *Bin) unlist(x *removal) bool {
 	if len(b.named[name]) == 0 {
 		delete(b.named, name)
 	}
+	b.unlistEdits(x)
 	b.countInTotals(x.parts[0], x.used, -1)
 	if x.parts[0].isHistory() {
 		b.historyCount--

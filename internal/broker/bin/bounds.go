@@ -85,6 +85,7 @@ func (b *Bin) enforce() {
 	now := b.host.Now()
 	b.applyErasures()
 	b.expire(now)
+	b.cutClients()
 	b.evictCrowded(now)
 	b.cutHistories(now)
 	b.cutToQuotas(now)

@@ -10,6 +10,9 @@
 // A purge or a deletion is a removal of its own. Everything else that a queue or an exchange drops forms one removal, its history
 // (history.go).
 //
+// A change of the definitions is a removal too. Each of its parts has the edits of one commit, and no messages (change.go, edit.go).
+// restore.go plans their undo, and that of the definitions which a deletion keeps (definitions.go).
+//
 // A part may have files instead of blocks (files.go). Those are the leader's replica of a deleted stream, the segments that a
 // lowered limit has removed from a stream (both in stream.go), or the data that the node had before a reset.
 //

@@ -32,6 +32,8 @@ func IsErased(e *meta.Erasure, node string, r *Record) bool {
 		return r.Reason != api.History || r.At <= e.At
 	case r.Reason == api.Undefined:
 		return slices.ContainsFunc(e.Queues, func(id uint64) bool { return undefinedID(node, id) == r.ID })
+	case r.Reason == api.Changed: // it may have the definitions of other virtual hosts, so only its edits for the erased one go
+		return false
 	case e.Vhost == "" || r.tenant() != Tenant{e.Vhost, e.Birth}:
 		return false
 	case e.Kind == "":

@@ -49,7 +49,7 @@ func (b *Bin) evict(c candidate) {
 	}
 	b.noteNotKept(&c.first.Record, messages)
 	b.erase(c.removal)
-	if c.crowd < routineWeight && !c.first.isHistory() && !c.first.isOfTemporaryQueue() {
+	if c.crowd < routineWeight && !c.first.isHistory() && !c.first.isOfTemporaryQueue() && !c.first.ByClient {
 		b.host.Evicted(&c.first.Record, messages)
 	}
 }

@@ -20,6 +20,10 @@ const (
 	RolledBack FactKind = 100 + iota
 	// Granted is a read permission that is new or has changed. Its user sees no message that has left before it.
 	Granted
+	// UserCreated is a user who is new, and so gets no permission back that an earlier user of that name has lost.
+	UserCreated
+	// UserDeleted is the deletion of a user with a password hash. A user who comes with the same hash is that user again.
+	UserDeleted
 )
 
 // maxFacts bounds the facts of one kind. Beyond that, the oldest are forgotten early.
@@ -39,6 +43,17 @@ func Rollback(vhost, queue string, id store.Key) Fact { return factOf(vhost, que
 
 // Grant returns the fact that a user has got its present read permission in a virtual host.
 func Grant(vhost, user string) Fact { return factOf(vhost, user) }
+
+// UserName returns the fact for UserCreated.
+func UserName(user string) Fact { return factOf(user) }
+
+// Login returns the fact for UserDeleted.
+func Login(user, passwordHash string) Fact { return factOf(user, passwordHash) }
+
+// Knows reports whether this node has noted a fact.
+func (b *Bin) Knows(kind FactKind, fact Fact) bool {
+	return b.timesHere(factQuery{kind, []Fact{fact}})[0] != 0
+}
 
 // facts has the facts of one kind. Bin.mu guards it.
 type facts struct {

@@ -92,6 +92,7 @@ type Progress struct {
 	Expired    int64 // those of Returned whose deadline had passed
 	Damaged    int64 // messages that could not be read, and are dropped
 	RolledBack int64 // messages whose rollback was confirmed while they were in the bin, and that are dropped
+	Retained   int64 // retained messages of a virtual host that are back
 	Duplicates api.Duplicates
 	Left       int64 // messages that stay in the bin because of Problems
 	Problems   []string
@@ -152,6 +153,14 @@ func (u *undo) giveBack(p *part) bool {
 	b := u.b
 	if p.Kind == api.RemovedStream {
 		return u.giveBackStream(p)
+	}
+	if p.Kind == api.RemovedVhost && b.KeepsRetained(p.ID) {
+		copied, err := b.host.ReturnRetained(p.tenant(), u.target(p))
+		u.result.Retained += copied
+		if err != nil {
+			u.giveUp(p, fmt.Sprintf("the retained messages are not all back: %v", err))
+			return true
+		}
 	}
 	for progressed := time.Now(); ; {
 		entries, isFilling := u.peek(p)

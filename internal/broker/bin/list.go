@@ -4,7 +4,7 @@ import "amqpd/internal/api"
 
 // Share is one node's share of a removal, for a list.
 type Share struct {
-	// Record is that of the removal's first part, or of the virtual host. A list leaves out the definitions.
+	// Record is that of the removal's first part, or of the virtual host. It has the edits of all parts, but no Definitions.
 	Record
 	Messages, Bytes int64
 	Last            int64 // the time of its newest messages
@@ -33,8 +33,9 @@ type Scope struct {
 
 func (s Scope) contains(x *removal, now int64) bool {
 	r := &x.parts[0].Record
-	hasName := s.Name == r.Name && !r.InVhost // the removal of a virtual host has no name of its own
-	return (s.Within == 0 || x.last >= now-s.Within) && (s.Name == "" || hasName) && (s.Vhost == "" || s.Vhost == r.Vhost)
+	hasName := s.Name == r.Name && !r.InVhost                 // the removal of a virtual host has no name of its own
+	mayBeAnywhere := r.Reason == api.Changed && r.Vhost == "" // the asking node looks at its edits
+	return (s.Within == 0 || x.last >= now-s.Within) && (s.Name == "" || hasName) && (s.Vhost == "" || s.Vhost == r.Vhost || mayBeAnywhere)
 }
 
 // A Query asks for the removal with an ID, including its definitions. Without an ID, it asks for the removals in a scope.
@@ -43,6 +44,8 @@ type Query struct {
 	Scope Scope
 	// Histories includes the histories. A node of the last release does not set it, and could not check the rights to one.
 	Histories bool
+	// OmitsChanges leaves out the changes of definitions, which are otherwise listed together with the histories.
+	OmitsChanges bool
 	// Since has, for some virtual hosts, the time up to which the messages of their histories are hidden from the user.
 	Since map[string]int64
 }
@@ -63,7 +66,8 @@ func (b *Bin) List(q Query) (list []Share) {
 	}
 	for _, x := range candidates {
 		first := x.parts[0]
-		if !q.Scope.contains(x, now) || (first.isHistory() && !q.Histories) {
+		isChange := first.Reason == api.Changed
+		if !q.Scope.contains(x, now) || ((first.isHistory() || isChange) && !q.Histories) || (isChange && q.OmitsChanges) {
 			continue
 		}
 		s := b.share(x)
@@ -74,7 +78,7 @@ func (b *Bin) List(q Query) (list []Share) {
 			s.describeParts(x)
 		}
 		isFound := q.ID != "" && !first.isHistory()
-		if isFound || s.Messages+s.NotKept > 0 || s.hasDefinitions() || s.InVhost || first.files != nil {
+		if isFound || s.Messages+s.NotKept > 0 || s.hasDefinitions() || s.InVhost || first.files != nil || isChange {
 			list = append(list, s)
 		}
 	}
@@ -90,6 +94,10 @@ func (b *Bin) share(x *removal) Share {
 		s.Kind, s.Name, s.Queues = api.RemovedVhost, "", nil
 	}
 	for _, p := range x.parts {
+		for _, e := range p.edits {
+			e.At = p.At
+			s.Edits = append(s.Edits, e)
+		}
 		for _, f := range p.fills {
 			missing := max(f.expected.Messages-f.added, 0)
 			if f.isOpen {
@@ -114,7 +122,9 @@ func (s *Share) describeHistory(p *part, since int64) {
 // describeParts adds what an undo or an erasure needs to know of a removal's parts. REQUIRES Bin.mu.
 func (s *Share) describeParts(x *removal) {
 	for _, p := range x.parts {
-		s.Declares = append(s.Declares, p.Definitions)
+		if !p.undone || p.used.messages > 0 { // otherwise a second undo would bring back what was deleted since the first
+			s.Declares = append(s.Declares, p.Definitions)
+		}
 		s.Permissions = append(s.Permissions, p.Permissions...)
 		if p.Kind == api.RemovedVhost {
 			s.Queues = p.Queues

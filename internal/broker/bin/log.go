@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"amqpd/internal/api"
 	"amqpd/internal/broker/peers/peer"
 	"amqpd/internal/broker/queues/seqrange"
 	"amqpd/store"
@@ -17,6 +18,7 @@ import (
 //	message  0                           those that it had in its queue
 //	dropped  0            the record     of a history, which has no block notes: Expiry is when it left, and Priority its fate
 //	record   recordEntry                 its message is the Record as JSON
+//	edits    editsEntry                  the same for a part with edits, which has no other entries
 //	block    blockNote    the record     the next Due numbers are the block's messages; Expiry is the time of the block
 //	fill     fillNote     the record     Due is the number of expected messages, and Expiry the source of a deletion
 //	doubt    doubtNote    the record     messages up to the number Due may have returned to a queue already; for a stream see stream.go
@@ -28,7 +30,7 @@ import (
 // it, which may belong to another virtual host. A transient message has a number but no entry. A removal of only such messages
 // writes nothing, unless it has deleted a durable queue.
 //
-// Release 0.10.0 drops the entries that it does not know, so a node that returns to it loses its histories and nothing else.
+// Release 0.10.0 drops the entries that it does not know, so a node that returns to it loses its histories and its edits, and nothing else.
 const (
 	recordEntry = iota + 1
 	blockNote
@@ -36,6 +38,7 @@ const (
 	doubtNote
 	cutNote
 	fullestNote
+	editsEntry
 )
 
 // storeQueue is the bin's queue in the store. It is neither a queue's ID nor a replica's number, nor that of the retained messages.
@@ -52,8 +55,12 @@ func (b *Bin) writeRecord(g *store.Group, p *part) {
 	if p.stored.Seq != 0 {
 		return
 	}
-	text, _ := json.Marshal(&p.Record) // it has only strings and numbers
-	p.stored = store.Entry{Seq: b.number(), Pos: g.PutDurable(text, nil, nil), Size: uint32(len(text)), Group: recordEntry}
+	r, kind := p.Record, uint64(recordEntry)
+	if r.Kind == api.RemovedDefinitions {
+		r.Edits, kind = p.edits, editsEntry
+	}
+	text, _ := json.Marshal(&r) // it has only strings and numbers
+	p.stored = store.Entry{Seq: b.number(), Pos: g.PutDurable(text, nil, nil), Size: uint32(len(text)), Group: kind}
 	g.Enqueue(storeQueue, []store.Entry{p.stored})
 }
 
@@ -97,7 +104,7 @@ func (b *Bin) settle(numbers ...uint64) {
 // Open loads the bin from a store that is being recovered. The bin keeps no new removal until the first call of Measure.
 func Open(node *peer.Node, host Host, s *store.Store) *Bin {
 	b := &Bin{node: node, host: host, store: s, wake: make(chan struct{}, 1), removals: map[string]*removal{}, named: map[string]map[string]*removal{}}
-	b.facts = map[FactKind]*facts{}
+	b.facts, b.byClients = map[FactKind]*facts{}, map[string][]*removal{}
 	l := loader{b: b, reader: s.NewReader(), parts: map[uint64]*part{}}
 	b.next = max(s.RecoveredEach(storeQueue, l.load), 1)
 	l.endBlock()
@@ -129,7 +136,7 @@ func (l *loader) load(some []store.Entry) {
 		l.endBlock()
 		p := l.parts[e.About]
 		switch {
-		case e.Group == recordEntry:
+		case e.Group == recordEntry || e.Group == editsEntry:
 			l.loadRecord(e)
 		case e.Group == 0 && !e.Note() && p != nil && p.isHistory():
 			l.b.extend(p, []store.Entry{e})

@@ -30,7 +30,8 @@ type Record struct {
 	// They return flagged as redelivered.
 	Stale bool `json:",omitempty"`
 
-	// Bare means that a policy keeps the messages of a deleted queue out of the bin, so the part has only definitions.
+	// Bare means that a policy keeps the messages of a deleted queue out of the bin, so the part has only definitions. For a
+	// virtual host it says the same of the retained messages.
 	Bare bool `json:",omitempty"`
 	// Queues has the IDs of the queues that a deletion has ended. A node that was down finds their messages under those numbers.
 	Queues []uint64 `json:",omitempty"`
@@ -43,9 +44,29 @@ type Record struct {
 
 	// Definitions has the commands that declare the object again; see definitions.go.
 	Definitions []byte `json:",omitempty"`
-	// Permissions are those of a virtual host. An undo only reports them, because a name may be another user's by then.
+	// Permissions are those of a virtual host that release 0.10.0 has deleted. An undo only reports them, because that release has
+	// not kept the topic permissions which restricted them.
 	Permissions []api.FormerPermission `json:",omitempty"`
+
+	// Edits has what one commit has done to the definitions; see change.go. Step tells the commits of one removal apart.
+	Edits []Edit `json:",omitempty"`
+	Step  uint64 `json:",omitempty"`
+	// Operation is the kind of the operation that has made the change, such as "apply", or "".
+	Operation string `json:",omitempty"`
+	// ByClient means that the change has come over a messaging protocol.
+	ByClient bool `json:",omitempty"`
+	// IsSpread means that other nodes may have proposed other commits of the change.
+	IsSpread bool `json:",omitempty"`
 }
+
+// partName tells the parts of a removal apart.
+type partName struct {
+	kind api.RemovedKind
+	name string
+	step uint64
+}
+
+func (r *Record) name() partName { return partName{r.Kind, r.Name, r.Step} }
 
 // hasDefinitions reports whether the part is of use even when it has no messages.
 func (r *Record) hasDefinitions() bool { return r.Reason == api.Deleted && r.Durable }

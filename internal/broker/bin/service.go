@@ -18,6 +18,7 @@ const (
 	serviceStream   = "bin-stream"
 	serviceFacts    = "bin-facts"
 	serviceOutlook  = "bin-outlook"
+	serviceTake     = "bin-take"
 
 	listTimeout = 5 * time.Second
 	// workTimeout covers one step with the largest message, on a slow disk.
@@ -39,6 +40,7 @@ func (b *Bin) Serve() {
 	peer.Answer(b.node, serviceFacts, listTimeout, b.timesHere)
 	peer.Answer(b.node, serviceOutlook, listTimeout, b.host.Outlook)
 	peer.Answer(b.node, serviceForget, workTimeout, b.Forget)
+	peer.Answer(b.node, serviceTake, workTimeout, b.Take)
 }
 
 // Shares returns the shares that all nodes have for a query, by node name. missing names the nodes that did not answer.
@@ -59,6 +61,12 @@ func (b *Bin) GiveBackOn(node string, r Request) (Progress, error) {
 // ForgetOn is Forget on the node with a name.
 func (b *Bin) ForgetOn(node, id string) (messages int64, err error) {
 	return askNamed(b, node, serviceForget, id, b.Forget)
+}
+
+// TakeOn is Take on the node with a name.
+func (b *Bin) TakeOn(node string, t Taking) error {
+	_, err := askNamed(b, node, serviceTake, t, b.Take)
+	return err
 }
 
 // askNamed calls a service of another node, or its function if the name is this node's.

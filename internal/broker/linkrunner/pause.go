@@ -36,7 +36,7 @@ var errPausedByOperator = errors.New("an operator has paused it")
 var (
 	errLinkRestoring = errors.New("a restore is running or was interrupted; complete it, or run 'amqpd ctl resume_links'")
 	errLinkClosed    = errors.New(api.Closed + "; the link starts after 'amqpd standby reopen'")
-	errLinkRestored  = errors.New("it was restored from a backup and connects to another broker; restart it, or run 'amqpd ctl resume_links'")
+	errLinkRestored  = errors.New("it was restored from a backup or from the bin, and connects to another broker; restart it, or run 'amqpd ctl resume_links'")
 )
 
 // pauseMarkOf returns the hidden parameter that pauses the links of p.
@@ -44,6 +44,18 @@ func pauseMarkOf(p *meta.Parameter) meta.Parameter {
 	mark := markOf(p)
 	mark.Name, mark.Value = "paused-"+mark.Name, []byte("true")
 	return mark
+}
+
+// PauseCommand returns the command that pauses the links of a parameter, or nil if the parameter is not that of a link. The
+// command must follow the one that sets the parameter, in the same commit.
+func PauseCommand(p *meta.Parameter) meta.Command {
+	switch p.Component {
+	case "shovel":
+		return meta.PauseShovel{Vhost: p.Vhost, Name: p.Name, Paused: true}
+	case "federation-upstream":
+		return meta.PutParameter{Parameter: pauseMarkOf(p)}
+	}
+	return nil
 }
 
 // isPaused reports whether p, which may be nil, has a pause mark.

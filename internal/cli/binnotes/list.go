@@ -1,6 +1,7 @@
 package binnotes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -66,6 +67,12 @@ func Contents(r *api.Removal) string {
 	switch {
 	case r.Kind == api.RemovedDirectory:
 		return fmt.Sprintf("the data that %s had before its reset", strings.Join(r.Nodes, ", "))
+	case r.Reason == api.Changed && len(r.Objects) == 1 && !r.Objects[0].Deleted:
+		return "the former settings of " + r.Objects[0].Text
+	case r.Reason == api.Changed && len(r.Objects) == 1:
+		return r.Objects[0].Text
+	case r.Reason == api.Changed:
+		return fmt.Sprintf("%s that %s has deleted or overwritten", Types(r.Objects), cmp.Or(operations[r.Operation], "a change"))
 	case r.Kind == api.RemovedVhost:
 		return fmt.Sprintf("the deleted virtual host %q with %s", r.Vhost, messages)
 	case r.Reason == api.Deleted:
@@ -84,6 +91,26 @@ func Contents(r *api.Removal) string {
 		return fmt.Sprintf("%s whose %s is not known", messages, r.Kind)
 	}
 	return fmt.Sprintf("%s %s from %q", messages, r.Reason, r.Queue)
+}
+
+var operations = map[string]string{"apply": "an apply", "import": "an import", "restore": "a restore", "migrate": "a migration"}
+
+// Types counts some definitions by their types, as in "5 bindings, 1 policy".
+func Types(objects []api.ChangedObject) string {
+	counts := map[string]int64{}
+	for _, o := range objects {
+		counts[strings.ReplaceAll(o.Type, "-", " ")]++
+	}
+	var parts []string
+	for _, noun := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, strings.Replace(terminal.Counted(counts[noun], noun), "policys", "policies", 1))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// IsAccess reports whether a definition is a user or a permission.
+func IsAccess(o *api.ChangedObject) bool {
+	return o.Type == "user" || strings.HasSuffix(o.Type, "permission")
 }
 
 // Fates says how the messages of a history have left, as in "5 expired, 2 rejected". It leaves out the number if there is only one way.

@@ -81,14 +81,18 @@ func (w *Watch) Report(ctx context.Context, to io.Writer, isExpected bool) {
 }
 
 func (w *Watch) lines(ctx context.Context, isExpected bool) []string {
-	l, grown, err := w.added(ctx)
+	changes, l, grown, err := w.added(ctx)
 	// A change to one queue usually leaves a removal of its own, and a change of policies adds to histories.
 	isFound := func() bool { return len(l.Removals) > 0 || (len(grown) > 0 && w.scope.Queue == "") }
 	deadline := time.Now().Add(lookTime)
 	for err == nil && !isFound() && isExpected && !w.isOff && time.Now().Before(deadline) {
 		time.Sleep(lookPause)
-		l, grown, err = w.added(ctx)
+		changes, l, grown, err = w.added(ctx)
 	}
+	return append(describe(changes), w.linesOnMessages(l, grown, isExpected, err)...)
+}
+
+func (w *Watch) linesOnMessages(l Listing, grown []api.Removal, isExpected bool, err error) []string {
 	if !isExpected { // histories also grow without any command, so only those count that were at rest and have met a limit
 		grown = slices.DeleteFunc(grown, func(r api.Removal) bool { return w.before[r.ID] > 0 || r.Fates["maxlen"] == 0 })
 	}
@@ -111,8 +115,8 @@ func (w *Watch) lines(ctx context.Context, isExpected bool) []string {
 		"For what the bin keeps, see: amqpd help run/undo"}
 }
 
-// added lists the removals that are new since Begin, and separately the histories that have grown.
-func (w *Watch) added(ctx context.Context) (l Listing, grown []api.Removal, err error) {
+// added lists the removals that are new since Begin. The changes of definitions and the histories that have grown have lists of their own.
+func (w *Watch) added(ctx context.Context) (changes []api.Removal, l Listing, grown []api.Removal, err error) {
 	scope := w.scope
 	scope.Within = time.Since(w.began) + margin
 	l, err = List(ctx, w.node, scope)
@@ -123,11 +127,14 @@ func (w *Watch) added(ctx context.Context) (l Listing, grown []api.Removal, err 
 		switch {
 		case r.Reason == api.History && r.Messages+r.NotKept > messages:
 			grown = append(grown, r)
-		case r.Reason != api.History && !isOld:
+		case isOld || r.ByClient:
+		case r.Reason == api.Changed:
+			changes = append(changes, r)
+		case r.Reason != api.History:
 			l.Removals = append(l.Removals, r)
 		}
 	}
-	return l, grown, err
+	return changes, l, grown, err
 }
 
 func describe(removals []api.Removal) (lines []string) {
@@ -135,6 +142,9 @@ func describe(removals []api.Removal) (lines []string) {
 		target := ""
 		if r.NeedsTarget() {
 			target = " --to NAME"
+		}
+		if slices.ContainsFunc(r.Objects, func(o api.ChangedObject) bool { return IsAccess(&o) }) {
+			target = " --access"
 		}
 		lines = append(lines,
 			fmt.Sprintf("The bin keeps %s until %s.", Contents(&r), Clock(r.Until)),

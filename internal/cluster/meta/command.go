@@ -87,6 +87,7 @@ var commands = [...]Command{
 	60: LeaveKeepingMin{},
 	61: MirrorQueues{},
 	62: PauseShovel{},
+	63: Expect{},
 }
 
 var commandKinds = func() map[reflect.Type]byte {

@@ -79,6 +79,7 @@ var samples = []Command{
 	SpreadQueues{},
 	SyncQueue{"v", "q", 300, true, Found{1 << 63, "p", "o"}},
 	PauseShovel{"v", "n", true},
+	Expect{"policy/v/n", []byte("sum")},
 	MirrorQueues{3, []uint64{300, 301}},
 	AimQueues{"v", 1 << 63, []Aim{{"p", "o", []uint64{300, 301}}}},
 	RecoverQueues{"v", "n@h", []uint64{300, 301}, 302},

@@ -211,7 +211,8 @@ var placers = map[int]func(t *rapid.T) Command{
 	54: func(t *rapid.T) Command {
 		return FinishLink{anyLink(t), Parameter{"/", "shovel", anyName.Draw(t, "name"), json.RawMessage(`{"a":1}`)}}
 	},
-	62: func(t *rapid.T) Command { return PauseShovel{"/", anyName.Draw(t, "name"), false} }, // the model has no marks
+	62: func(t *rapid.T) Command { return PauseShovel{"/", anyName.Draw(t, "name"), false} },         // the model has no marks
+	63: func(t *rapid.T) Command { return Expect{Key: "policy/nowhere/" + anyName.Draw(t, "name")} }, // the model has no sums
 	55: func(*rapid.T) Command { return AddDelayQueues{} },
 	58: func(t *rapid.T) Command { return LeaveNode{anyNode.Draw(t, "node")} },
 	59: func(t *rapid.T) Command {

@@ -22,7 +22,7 @@ const (
 	FeatureTwoSecrets                     // a list of signing secrets, with which 0.10.0 would not run the shovel
 	FeatureRabbitPBKDF2                   // a password hash in the format of RabbitMQ 4.4, which 0.10.0 could not verify
 	FeatureFormerArguments                // a queue's mark with its former arguments, which 0.10.0 would show and not obey
-	FeatureBinKeeps                       // the policy key bin-keeps, with which 0.10.0 would hide other policies
+	FeatureBinKeeps                       // the policy key bin-keeps, with which 0.10.0 would hide other policies, and meta.Expect
 )
 
 // LastRelease is the feature that rollback.Release has, and that all releases before it lack.

@@ -6,6 +6,7 @@
 //
 //	client.go, view.go, backup.go   what protocols, operators and backups do with it
 //	sender.go, catchup.go           the connections between nodes, and reads that wait for them
+//	revive.go                       the undo of a deleted virtual host
 //	will.go                         publishing delayed wills
 //	log.go, value.go                how entries are stored
 //	record.go                       what the cluster knows about this replica

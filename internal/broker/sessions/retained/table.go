@@ -29,6 +29,8 @@ type Host interface {
 	AdmitTopic(size int64) error
 	// Unreadable logs a read error, and reports whether the record is lost for good.
 	Unreadable(err error, where ...slog.Attr) (lost bool)
+	// KeepsDeleted reports whether this node's bin has the deletion of a virtual host, and wants its retained messages.
+	KeepsDeleted(v Vhost) bool
 	// Record commits a change to the cluster's own records.
 	Record(ctx context.Context, timeout time.Duration, c meta.Command) error
 }
@@ -209,12 +211,12 @@ func (x *Table) run() {
 // Expired returns the number of entries that have expired on this node.
 func (x *Table) Expired() uint64 { return x.expired.Load() }
 
-// dropDeleted drops the entries of deleted virtual hosts, which no one can reach any more.
+// dropDeleted drops the entries of deleted virtual hosts, unless an undo may still need them.
 func (x *Table) dropDeleted() {
 	scopes := x.entries.Scopes()
 	view := x.node.View() // afterwards, so that it has every virtual host that has been written to
 	for scope := range scopes {
-		if !decodeScope(scope).exists(view) {
+		if s := decodeScope(scope); !s.exists(view) && !x.isKept(s) {
 			x.entries.DropScope(scope)
 		}
 	}

@@ -73,8 +73,12 @@ type Totals struct {
 func (x *Table) Totals() Totals {
 	t := Totals{Refused: x.refused.Load(), MaxBytes: x.host.MaxBytes()}
 	for scope, u := range x.entries.Scopes() {
+		s := decodeScope(scope)
+		if !s.exists(x.node.View()) { // it is the bin's
+			continue
+		}
 		t.Tombstones += u.Tombstones
-		switch decodeScope(scope).kind {
+		switch s.kind {
 		case KindMessage:
 			t.Messages, t.Bytes, t.LargestBytes = t.Messages+u.Entries, t.Bytes+u.Bytes, max(t.LargestBytes, u.Bytes)
 		case KindSession:
@@ -107,8 +111,9 @@ const (
 func (x *Table) Memory(kinds ...Kind) (sum int64) {
 	var tombstones int64
 	for scope, u := range x.entries.Scopes() {
-		kind := decodeScope(scope).kind
-		if !slices.Contains(kinds, kind) {
+		s := decodeScope(scope)
+		kind := s.kind
+		if !slices.Contains(kinds, kind) || !s.exists(x.node.View()) {
 			continue
 		}
 		sum += u.Memory
