@@ -83,7 +83,7 @@ func onlyRemoval(t *testing.T, b *Broker, reason api.RemovalReason, messages int
 
 func undoAll(t *testing.T, b *Broker, r api.Removal, to string) api.Undone {
 	t.Helper()
-	done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{To: to})
+	done, err := b.Undo(t.Context(), binUser(b, "guest"), r.ID, UndoRequest{To: to, Access: true})
 	if err != nil || done.Returned != r.Messages || len(done.Problems) > 0 {
 		t.Fatalf("the undo of %d messages: %+v, %v", r.Messages, done, err)
 	}
@@ -158,7 +158,13 @@ func TestBin_DeletedQueueReturnsWithArgumentsAndBindings(t *testing.T) {
 	call[amqp.ExchangeDeleteOk](k, 1, &amqp.ExchangeDelete{Exchange: "gone"})
 	k.bye()
 	b = restarted(t, b) // possibly before the last step
-	done := undoAll(t, b, onlyRemoval(t, b, api.Deleted, n), "")
+	var list []api.Removal
+	eventually(t, "the bin has the exchange, and the queue with all its messages", func() bool {
+		list = seenBy(b, binUser(b, "guest"), "")
+		slices.SortFunc(list, func(a, b api.Removal) int { return int(b.Messages - a.Messages) })
+		return len(list) == 2 && list[0].Messages == n
+	})
+	done := undoAll(t, b, list[0], "")
 	view := b.state.View()
 	q, _ := view.Queue("/", "q")
 	var sources []string
@@ -168,6 +174,10 @@ func TestBin_DeletedQueueReturnsWithArgumentsAndBindings(t *testing.T) {
 	sources = slices.DeleteFunc(sources, func(name string) bool { return name == "" })
 	if !q.Durable || q.Arguments.Canonical() != arguments.Canonical() || fmt.Sprint(sources) != "[amq.topic short]" || len(done.Skipped) != 1 {
 		t.Errorf("the queue is %+v, with bindings from %q, after %+v", q, sources, done)
+	}
+	undoChange(t, b, list[1].ID, false)
+	if done := undoChange(t, b, list[0].ID, false); done.Declared != 1 {
+		t.Errorf("the skipped binding has not stayed in the bin: %+v", done)
 	}
 	wantBodies(t, b, "q", bodies, 1)
 	wantEmptyBin(t, b)
@@ -611,7 +621,7 @@ func TestBin_VhostWhoseNameHasGoneToAnotherTeam(t *testing.T) {
 		k = dial(t, b).guest()
 		k.durable(1, "q", nil)
 		theirs := fillQueue(k, "q", 10, persistent)
-		done, err := b.Undo(t.Context(), binUser(b, "guest"), onlyRemoval(t, b, api.Deleted, 5).ID, UndoRequest{Vhost: name})
+		done, err := b.Undo(t.Context(), binUser(b, "guest"), onlyRemoval(t, b, api.Deleted, 5).ID, UndoRequest{Vhost: name, Access: true})
 		_, hasPolicy := b.state.View().Policy(name, "limit")
 		if err != nil || hasPolicy != (name == "former") || len(done.Skipped) != oneIf(!hasPolicy) {
 			t.Fatalf("the undo as %q: %+v, %v; policy %t", name, done, err, hasPolicy)
@@ -782,11 +792,11 @@ func TestBin_VhostReturnsFromAllNodes(t *testing.T) {
 	}
 	put(t, nodes[2], meta.DeleteVhost{Name: "/"})
 	r := onlyRemoval(t, nodes[2], api.Deleted, 100)
-	done := undoAll(t, nodes[2], r, "")
+	done, err := nodes[2].Undo(t.Context(), binUser(nodes[2], "guest"), r.ID, UndoRequest{Access: true})
 	view := nodes[2].state.View()
 	_, hasPolicy := view.Policy("/", "limit")
 	_, isGranted := view.Permission("guest", "/")
-	if r.Kind != api.RemovedVhost || len(r.Nodes) != 3 || !hasPolicy || isGranted || len(done.Permissions) != 1 || done.Declared != 6 {
+	if r.Kind != api.RemovedVhost || len(r.Nodes) != 3 || !hasPolicy || !isGranted || err != nil || done.Returned != 100 || done.Declared != 7 {
 		t.Errorf("%+v is undone as %+v; policy %t, permission %t", r, done, hasPolicy, isGranted)
 	}
 	wantBodies(t, nodes[0], "q", bodies, 0)

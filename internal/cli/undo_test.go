@@ -131,7 +131,7 @@ func TestUndo_QuestionSaysThatAPolicyKeepsNothing(t *testing.T) {
 	contains(t, r.out+r.errOut, "bin-keeps=nothing applies")
 }
 
-func TestUndo_OfAVirtualHostPrintsItsPermissions(t *testing.T) {
+func TestUndo_OfAVirtualHostReturnsItsPermissionsOnRequest(t *testing.T) {
 	n := startNode(t)
 	n.api(http.MethodPut, "/api/vhosts/my%20shop", object{}, nil)
 	n.api(http.MethodPut, "/api/users/o'neil", object{"password": "secret", "tags": ""}, nil)
@@ -143,9 +143,54 @@ func TestUndo_OfAVirtualHostPrintsItsPermissions(t *testing.T) {
 	n.api(http.MethodGet, "/api/bin", nil, &list)
 	contains(t, n.ok("undo").out, "deleted vhost", "my shop (former)")
 	n.fails("cannot obey --to", "undo", list[0].ID, "--to", "q")
-	contains(t, n.ok("undo", list[0].ID, "--yes").errOut, "its name now belongs to a new one",
-		`amqpd ctl set_topic_permissions --vhost='my shop' -- 'o'\''neil' amq.topic '' '^own'`,
-		`amqpd ctl set_permissions --vhost='my shop' -- 'o'\''neil' '' '^a$' '.*'`)
+	contains(t, n.fails("return only with --access", "undo", list[0].ID, "--yes").errOut, "its name now belongs to a new one", "the permission of 'o'neil'")
+	contains(t, n.ok("undo", list[0].ID, "--yes", "--access").errOut, "Users get the access back")
+	var topics []struct{ Read string }
+	n.api(http.MethodGet, "/api/topic-permissions/my%20shop/o'neil", nil, &topics)
+	if len(topics) != 1 || topics[0].Read != "^own" {
+		t.Errorf("the topic permissions are %+v", topics)
+	}
+}
+
+func TestUndo_OfAPolicyShowsItsRisks(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "orders")
+	n.ok("policy", "set", "cap", "^orders$", "max-length=1", "--yes")
+	n.ok("policy", "delete", "cap", "--yes")
+	n.fill("orders", "one", "two")
+	contains(t, n.ok("undo").out, "changed: 1 policy", "cap")
+	var list []struct{ ID string }
+	n.api(http.MethodGet, "/api/bin", nil, &list)
+	contains(t, n.fails("add --yes", "undo", list[0].ID).errOut, "the policy 'cap'", `"max-length":1`, "Warning: ")
+	n.fails("cannot obey --to", "undo", list[0].ID, "--to", "q")
+	n.holds("orders", "one", "two")
+	contains(t, n.ok("undo", list[0].ID, "--yes").out, "Brought back 1 definition.")
+}
+
+func TestUndo_OfAWholeApply(t *testing.T) {
+	n := startNode(t)
+	apply := func(text string, flags ...string) string {
+		file := filepath.Join(t.TempDir(), "topology.yaml")
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return n.ok(append([]string{"apply", file, "--name", "shop", "--yes"}, flags...)...).errOut
+	}
+	const right = `exchanges: [{name: events, type: topic}]
+queues: [{name: orders}, {name: audit}]
+bindings: [{source: events, destination: orders, destination_type: queue, routing_key: "#"}]
+policies: [{name: cap, pattern: ^audit$, definition: {max-length: 9}}]
+`
+	apply(right)
+	contains(t, n.ok("undo").errOut, "The bin has nothing")
+	n.fill("orders", "one")
+	said := apply("queues: [{name: other}]\n", "--prune", "--discard")
+	contains(t, said, "1 binding, 1 exchange, 1 policy, 2 queues that an apply has deleted or overwritten")
+	r := n.ok("undo", undoCommand.FindStringSubmatch(said)[1], "--yes")
+	contains(t, r.out+r.errOut, "Brought back 1 message and 5 definitions.", "the queue 'other'")
+	contains(t, n.ok("undo").errOut, "The bin has nothing")
+	n.holds("orders", "one")
+	n.api(http.MethodGet, "/api/bindings/%2F/e/events/q/orders/%2523", nil, nil)
 }
 
 func TestUndo_IsOfferedByApplyAndRestore(t *testing.T) {

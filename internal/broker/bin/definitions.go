@@ -62,7 +62,7 @@ func withBindings(object meta.Command, bindings []*meta.Binding, before, after *
 // out the queues that exist only for one client. The links and permissions are edits of the same removal; see LostWithVhost.
 func DeletedVhost(v *meta.Vhost, before *meta.View) []byte {
 	commands := []meta.Command{meta.PutVhost{Vhost: meta.Vhost{
-		Name: v.Name, Description: v.Description, Tags: v.Tags, DefaultQueueType: v.DefaultQueueType,
+		Name: v.Name, Description: v.Description, Tags: v.Tags, DefaultQueueType: v.DefaultQueueType, Tracing: v.Tracing,
 	}}}
 	for _, p := range before.Policies(v.Name) {
 		commands = append(commands, meta.PutPolicy{Policy: p})

@@ -30,7 +30,7 @@ func NewEdit(e meta.Edit, before *meta.View) Edit {
 	}
 	switch c := d.Put.(type) {
 	case meta.PutUser:
-		if e.Is.Put != nil {
+		if e.Is.Put != nil { // the user stays, and so does the present password
 			c.User.PasswordHash = ""
 		}
 		d.Put = c

@@ -133,7 +133,8 @@ func undoingDrops(t *traffic) {
 	}))
 }
 
-// undoingRoutes has an exchange whose only binding comes and goes. The operator has the unroutable messages routed again.
+// undoingRoutes has an exchange whose only binding comes and goes. The operator undoes each deletion of the binding, and has the
+// unroutable messages routed again.
 func undoingRoutes(t *traffic) {
 	w, path := t.w, "bindings/%2F/e/"+t.name+"/q/"+t.name
 	w.declare(t.name, t.kind, t.arguments)
@@ -145,11 +146,27 @@ func undoingRoutes(t *traffic) {
 			w.anyNode().order("POST", path, object{})
 			time.Sleep(rand.N(8 * time.Second))
 			if !w.ending {
-				w.anyNode().order("DELETE", path+"/~", nil)
+				began, isDeleted := w.now(), w.anyNode().order("DELETE", path+"/~", nil)
 				time.Sleep(rand.N(4 * time.Second))
+				n := w.anyNode()
+				t.undoChanges(n)
+				if isBound := n.order("GET", path+"/~", nil); isDeleted && !isBound && w.calmSince(began) && w.bins.unsureAt+aftermath < began {
+					w.violate("an undo brings a deleted binding back", "%s at %v", t.name, n)
+				}
 			}
 		}
 	}()
+}
+
+// undoChanges undoes the changes that have deleted a binding to the flow's queue.
+func (t *traffic) undoChanges(n *node) {
+	var list []api.Removal
+	_ = n.request("GET", "bin", nil, &list) // then there is nothing to undo
+	for _, r := range list {
+		if r.Reason == api.Changed && r.Objects[0].Name == t.name {
+			n.order("POST", "bin/"+r.ID+"/undo", nil)
+		}
+	}
 }
 
 // undoingTargets has dead letters whose only target refuses them, and is deleted and declared again all the time. A fault makes

@@ -70,7 +70,7 @@ func (n *node) undoAll() int {
 	u := n.administrator()
 	list, _ := n.Removals(u, broker.BinScope{}, "")
 	for _, r := range list {
-		var to broker.UndoRequest
+		to := broker.UndoRequest{Access: true}
 		if r.Reason == api.Undefined { // the deletion was durable, and its record was not
 			must.OK(n.t, n.Apply(meta.PutVhost{Vhost: meta.Vhost{Name: "/"}}))
 			to.To = "q"

@@ -257,3 +257,5 @@ func TestWill_KeptOnesAreRetriedInOrderAndBounded(t *testing.T) {
 		}
 	})
 }
+
+func (*fakeTable) KeepsDeleted(Vhost) bool { return false }
