@@ -94,6 +94,16 @@ func losesMessages(r *audit.Record) bool {
 	return n != nil && *n > 0
 }
 
+// isAboutKeptDefinitions reports whether a record is the undo, the erasure or the eviction of a change of the definitions.
+func isAboutKeptDefinitions(r *audit.Record) bool {
+	return noun(r.Action) == "bin" && r.Facts().Target == "definitions"
+}
+
+// losesDefinitions reports whether definitions have left the bin without an undo.
+func losesDefinitions(r *audit.Record) bool {
+	return destructive[r.Action] && isAboutKeptDefinitions(r)
+}
+
 // The broker keeps its own records as parameters, such as those of an import or of a standby.
 const (
 	internalPrefix  = "internal_"
@@ -132,7 +142,7 @@ func isRoutine(r *audit.Record) bool {
 		return r.Action == "failover.restarted" && r.Detail == "" // the node's own record of its start says more
 	case r.Outcome == "refused":
 		return isRefusal(r)
-	case losesMessages(r):
+	case losesMessages(r), losesDefinitions(r):
 		return false
 	case r.Via == "node":
 		return true

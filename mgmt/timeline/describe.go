@@ -116,7 +116,7 @@ func (e *Entry) describeAction(r *audit.Record, v *Viewer) {
 		did += ", which failed"
 	}
 	mayLose := (destructive[r.Action] || isBulkDeletion(r)) && (facts.Messages == nil || *facts.Messages > 0)
-	if !e.Routine && (r.Outcome == "refused" || mayLose) {
+	if !e.Routine && (r.Outcome == "refused" || mayLose || losesDefinitions(r)) {
 		e.Severity = warning
 	}
 	e.Text = who + " " + did + "."
@@ -143,6 +143,9 @@ func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 	object, count := quoted(r.Object), messages(facts.Messages)
 	if forgetsStandby(r) {
 		return "forgot a standby", ""
+	}
+	if isAboutKeptDefinitions(r) {
+		return deedOnDefinitions(r.Action, facts), ""
 	}
 	switch r.Action {
 	case "queue.purge":
@@ -182,6 +185,25 @@ func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 		return "deleted " + what, r.Detail
 	}
 	return "ran " + r.Action + " on " + object, r.Detail
+}
+
+// deedOnDefinitions says what has happened to a change of the definitions that was in the bin.
+func deedOnDefinitions(action string, facts *audit.Facts) string {
+	count := "definitions" // an eviction does not count them
+	if facts.Definitions > 0 {
+		count = terminal.Counted(int64(facts.Definitions), "definition")
+	}
+	switch action {
+	case "bin.evict":
+		return "dropped " + count + " from the bin for lack of room"
+	case "bin.forget":
+		return "erased " + count + " from the bin"
+	}
+	did := "ran the undo of a change to " + count // the undo may have skipped some of those
+	if facts.Messages != nil && *facts.Messages > 0 {
+		did += ", which brought back " + messages(facts.Messages)
+	}
+	return did
 }
 
 // binSource says whose messages a removal had.

@@ -29,7 +29,7 @@ type Event struct {
 
 	Detail   string   `json:"detail,omitempty"`   // the evidence, or the new values
 	Messages *int64   `json:"messages,omitempty"` // that a purge, a deletion or a transfer has taken
-	Removal  string   `json:"removal,omitempty"`  // the ID under which the bin may keep those
+	Removal  string   `json:"removal,omitempty"`  // the ID under which the bin may keep those, or the former definitions
 	Phase    string   `json:"phase,omitempty"`    // of a finding: "begin", "worse" or "end"
 	Since    int64    `json:"since,omitempty"`    // when a finding that ends began, in Unix ms
 	Routine  bool     `json:"routine,omitempty"`  // it happens all the time in a healthy cluster

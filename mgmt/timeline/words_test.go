@@ -31,6 +31,27 @@ func TestRead_TellsWhatADeletionHasTaken(t *testing.T) {
 		"6 User “ann” deleted queue “released”.")
 }
 
+func TestRead_TellsWhatHappensToDefinitionsInTheBin(t *testing.T) {
+	trail := newTrail(t)
+	change := func(definitions int, messages int64) audit.Facts {
+		return audit.Facts{Target: "definitions", Definitions: definitions, Messages: &messages}
+	}
+	actWith(trail, 1, "bin.undo", "", change(1, 0))
+	actWith(trail, 2, "bin.undo", "", change(1200, 5))
+	actWith(trail, 3, "bin.forget", "", change(3, 0))
+	actWith(trail, 4, "bin.evict", "", change(0, 0), "via", "node")
+	entries := all(t, Query{Limit: 10, NoRoutine: true}, administrator, trail)
+	wantStory(t, entries,
+		"1 User “ann” ran the undo of a change to 1 definition.",
+		"2 User “ann” ran the undo of a change to 1,200 definitions, which brought back 5 messages.",
+		"3 User “ann” erased 3 definitions from the bin.", "4 The broker dropped definitions from the bin for lack of room.")
+	for i, want := range []string{warning, warning, info, info} { // newest first
+		if entries[i].Severity != want {
+			t.Errorf("%s: the severity is %s, want %s", entries[i].Text, entries[i].Severity, want)
+		}
+	}
+}
+
 func TestRead_ShowsAnOperationInOneLine(t *testing.T) {
 	trail, step := newTrail(t), audit.Facts{Operation: "restore"}
 	act(trail, second(1), "operation.restore", "night.zst", "vhost", "")
