@@ -62,6 +62,7 @@ func TestDeletions_WorkWithoutAPreview(t *testing.T) {
 		old := *n
 		old.flags = []string{"--url", "http://management:secret@" + front.Listener.Addr().String()}
 		n.withDeadLetterRoute("x\n")
+		n.ok("exchange", "bind", "amq.fanout", "dead") // so that the queue does not lose its last binding
 		old.ok("exchange", "unbind", "dlx", "dead")
 		old.ok("exchange", "delete", "dlx")
 		old.ok("queue", "delete", "dead")

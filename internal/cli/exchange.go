@@ -209,6 +209,7 @@ func (k *consent) deleteExchange(c *call, args []string) error {
 		return fmt.Errorf("the exchange %q is built in, and cannot be deleted", name)
 	}
 	p := x.deletionPlan()
+	p.removes = c.removing("", false)
 	if x.Type == "x-delayed-message" {
 		p.removes = c.removing(name, true)
 	}

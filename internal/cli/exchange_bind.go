@@ -72,7 +72,7 @@ func exchangeUnbindCommand() *cobra.Command {
 		Use:   "unbind EXCHANGE DESTINATION [KEY]",
 		Short: "Remove a binding",
 		Long: "Remove the binding with the routing key KEY. The messages that are in the queue stay.\n" +
-			"The command asks if a queue would lose its dead-letter route.",
+			"The command asks if it is the last binding of a durable queue, or if a queue would lose its dead-letter route.",
 		Example: `  amqpd exchange unbind events orders 'order.*'
   amqpd exchange unbind by-header eu --arg x-match=all --arg region=eu`,
 	})), connected(x.unbind))
@@ -133,7 +133,7 @@ func (x *exchangeBinding) unbind(c *call, args []string) error {
 	case i < 0:
 		return fmt.Errorf("there is no binding of %s with the key %s; the bindings have %s", ends, wanted.describe(), listed(keys, len(keys)))
 	}
-	p := plan{question: "Remove the binding?", preview: existing[i]}
+	p := plan{question: "Remove the binding?", preview: existing[i], removes: c.removing("", false)}
 	if x.dryRun {
 		p.effects = []string{fmt.Sprintf("The binding of %s with the key %s would be removed.", ends, keys[i])}
 	}
@@ -144,6 +144,13 @@ func (x *exchangeBinding) unbind(c *call, args []string) error {
 	if source.AutoDelete && len(source.outgoing) == 1 {
 		p.losses = []string{fmt.Sprintf("This is the last binding of the auto-delete exchange %q, which will be deleted too.", wanted.Source)}
 	}
+	isLast, err := c.isLastOfDurableQueue(&wanted)
+	if err != nil {
+		return err
+	}
+	if isLast {
+		p.losses = append(p.losses, fmt.Sprintf("This is the last binding of the durable queue %q, which will get only the messages that are sent to it by name.", wanted.Destination))
+	}
 	route += strings.TrimPrefix(path(existing[i].PropertiesKey), "/api")
 	p.losses = append(p.losses, c.cutRoutes(route)...)
 	if proceed, err := c.confirm(x.consent, p); !proceed {
@@ -153,4 +160,19 @@ func (x *exchangeBinding) unbind(c *call, args []string) error {
 		return err
 	}
 	return c.report(existing[i], "Removed the binding of %s with the key %s.", ends, keys[i])
+}
+
+// isLastOfDurableQueue reports whether a binding that exists is the only one of a queue that is meant to last. Without that binding
+// the queue still looks healthy, and its publishers get no error, so the mistake can lose messages for a long time.
+func (c *call) isLastOfDurableQueue(b *binding) (bool, error) {
+	if b.DestinationType != "queue" {
+		return false, nil
+	}
+	bindings, err := c.bindingsTo(b.Destination)
+	if err != nil || len(bindings) > 1 {
+		return false, err
+	}
+	var q struct{ Durable, Exclusive bool }
+	err = c.get(path("queues", c.vhost, b.Destination)+"?columns=durable,exclusive", &q)
+	return q.Durable && !q.Exclusive, c.orMissing(err, queues, b.Destination)
 }

@@ -27,3 +27,30 @@ func TestExchange_BindsAndUnbindsExactly(t *testing.T) {
 	run("exchange delete x --yes")
 	n.fails("there is no exchange", "exchange", "show", "x")
 }
+
+func TestUnbind_AsksBeforeTheLastBindingOfADurableQueue(t *testing.T) {
+	n := startNode(t)
+	n.ok("exchange", "declare", "x")
+	n.ok("queue", "declare", "orders")
+	n.ok("queue", "declare", "scratch", "--transient")
+	n.ok("exchange", "bind", "x", "orders", "new")
+	n.ok("exchange", "bind", "amq.direct", "orders", "old")
+	n.ok("exchange", "bind", "x", "scratch", "new")
+	n.ok("exchange", "bind", "amq.direct", "x", "new", "--to-exchange")
+	n.ok("exchange", "unbind", "x", "scratch", "new")
+	n.ok("exchange", "unbind", "amq.direct", "x", "new", "--to-exchange")
+	n.ok("exchange", "unbind", "amq.direct", "orders", "old")
+
+	contains(t, n.fails("add --yes", "exchange", "unbind", "x", "orders", "new").errOut, `the last binding of the durable queue "orders"`)
+	n.fails("orders will get no more messages", "exchange", "delete", "x")
+	contains(t, n.ok("exchange", "show", "x").out, "Bindings 1")
+
+	note := n.ok("exchange", "unbind", "x", "orders", "new", "--yes").errOut
+	undo := undoCommand.FindStringSubmatch(note)
+	if undo == nil {
+		t.Fatalf("the command does not say how to undo it:\n%s", note)
+	}
+	contains(t, n.ok("exchange", "show", "x").out, "Bindings 0")
+	n.ok("undo", undo[1], "--yes")
+	n.removes("1 binding, 1 exchange that a change has deleted or overwritten", "exchange", "delete", "x", "--yes")
+}

@@ -86,7 +86,7 @@ func TestQueue_OddNamesWorkForARestrictedUser(t *testing.T) {
 		run("queue", "move", "--", name, "other")
 		local.holds("other", name)
 		run("queue", "purge", "other", "--yes")
-		run("exchange", "unbind", "--", name, name, name)
+		run("exchange", "unbind", "--yes", "--", name, name, name)
 		run("exchange", "delete", "--", name)
 		run("policy", "delete", "--", name)
 		run("queue", "delete", "--", name)
