@@ -114,7 +114,7 @@ func TestUserLife(t *testing.T) {
 	n.gone("/permissions/%2F/nina")
 	p.closesDialog()
 	p.press("Delete user")
-	p.says("What will be lost")
+	p.says("What will be removed")
 	p.press("Delete user")
 	p.is("Users")
 	n.gone("/users/nina")

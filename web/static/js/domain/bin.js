@@ -4,8 +4,8 @@ import { count, plural, time } from '../core/format.js';
 /**
  * @typedef {object} Removal
  * @property {string} id
- * @property {string} reason purged, discarded, deleted, history, limit-lowered, dead-letters, reset or undefined
- * @property {string} kind queue, stream, exchange, vhost or directory
+ * @property {string} reason purged, discarded, deleted, history, changed, limit-lowered, dead-letters, reset or undefined
+ * @property {string} kind queue, stream, exchange, vhost, directory or definitions
  * @property {string} vhost
  * @property {string} queue the name of the queue or exchange, or ''
  * @property {number} messages
@@ -20,7 +20,106 @@ import { count, plural, time } from '../core/format.js';
  * @property {boolean} vhost_replaced
  * @property {string[]} nodes
  * @property {string[]} steps for a directory, the commands that bring its messages back
+ * @property {ChangedObject[]} objects what a change has deleted or overwritten, or the links and permissions of a virtual host
+ * @property {ChangedObject[]} added the first definitions that an operation has added
+ * @property {string} operation such as apply, or ''
+ * @property {boolean} by_client it has what one user has removed over a messaging protocol within a minute
  */
+
+/**
+ * @typedef {object} ChangedObject a definition in a removal
+ * @property {string} type
+ * @property {string} vhost
+ * @property {string} name
+ * @property {string} text names it for people
+ * @property {boolean} deleted as opposed to overwritten
+ * @property {Record<string, any>} [was] its settings before the change, only in a list for one ID
+ * @property {Record<string, any>} [is] the same for now, if it exists
+ */
+
+/** A client that binds and unbinds all day makes a change each minute. So many of each client are listed at first. */
+const mostClientChanges = 3;
+
+/**
+ * Leaves out the earlier changes of each client.
+ * @param {Removal[]} removals newest first
+ */
+export function withoutClientRoutine(removals) {
+  /** @type {Map<string, number>} */
+  const seen = new Map();
+  return removals.filter((r) => {
+    if (!r.by_client) return true;
+    const client = JSON.stringify([r.vhost, r.user]);
+    seen.set(client, (seen.get(client) ?? 0) + 1);
+    return seen.get(client) <= mostClientChanges;
+  });
+}
+
+/** Reports whether a definition is a user or a permission. @param {ChangedObject} o */
+export const isAccess = (o) => o.type === 'user' || o.type.endsWith('permission');
+
+/**
+ * Names a definition, with its virtual host unless the reader knows that already.
+ * @param {ChangedObject} o @param {string} vhost that of the removal, or ''
+ */
+export function labelOf(o, vhost) {
+  const place = o.vhost && o.vhost !== vhost && o.type !== 'vhost' && !isAccess(o) ? ` in '${o.vhost}'` : '';
+  return o.text[0].toUpperCase() + o.text.slice(1) + place;
+}
+
+/**
+ * Returns settings as text by their names. Those inside a table, such as a policy's definition, get names of their own.
+ * @param {Record<string, any>} settings @returns {Map<string, string>}
+ */
+function flatten(settings) {
+  const isTable = (value) => value.constructor === Object && !value.toJSON; // a long number is an object with toJSON
+  return new Map(Object.entries(settings).filter(([, value]) => value !== null).flatMap(([name, value]) => (isTable(value)
+    ? Object.entries(value).map(([key, inner]) => /** @type {[string, string]} */ ([`${name}.${key}`, JSON.stringify(inner)]))
+    : [[name, JSON.stringify(value)]])));
+}
+
+/**
+ * Lists the settings of a definition as they were and as they are. It leaves out those of a binding that its label has already.
+ * @param {ChangedObject} o @returns {{name: string, was: string, is: string}[]}
+ */
+export function settingsOf(o) {
+  const [was, is] = [flatten(o.was ?? {}), flatten(o.is ?? {})];
+  return [...new Set([...was.keys(), ...is.keys()])]
+    .filter((name) => o.type !== 'binding' || name.startsWith('arguments'))
+    .map((name) => ({ name, was: was.get(name) ?? 'not set', is: is.get(name) ?? 'not set' }));
+}
+
+/**
+ * Counts some definitions by their types, as in: 5 bindings, 1 policy.
+ * @param {ChangedObject[]} objects
+ */
+export function typesOf(objects) {
+  /** @type {Map<string, number>} */
+  const counts = new Map();
+  for (const o of objects) counts.set(o.type, (counts.get(o.type) ?? 0) + 1);
+  return [...counts.keys()].sort().map((type) => {
+    const noun = type === 'vhost' ? 'virtual host' : type.replace('-', ' ');
+    return plural(counts.get(type), noun, noun.replace(/y$/, 'ie') + 's');
+  }).join(', ');
+}
+
+/** @type {Record<string, string>} */
+const operations = { apply: 'an apply', import: 'an import', restore: 'a restore', migrate: 'a migration' };
+
+/** @param {Removal} r a change */
+function changeOf({ objects, operation }) {
+  if (objects.length !== 1) return `${typesOf(objects)} that ${operations[operation] ?? 'a change'} has deleted or overwritten`;
+  return objects[0].deleted ? objects[0].text : `the former settings of ${objects[0].text}`;
+}
+
+/**
+ * Returns the heading of a removal in a list.
+ * @param {Removal} r
+ */
+export function nameOf(r) {
+  if (r.reason === 'changed') return r.objects.length === 1 ? labelOf(r.objects[0], r.vhost) : typesOf(r.objects);
+  return r.kind === 'directory' ? r.nodes.join(', ') : r.queue || r.vhost || 'Unknown';
+}
 
 /**
  * Says how the messages of a history have left, as in: 5 expired, 2 rejected.
@@ -45,6 +144,7 @@ export function gapOf(r) {
  */
 export function contentsOf(r) {
   const messages = plural(r.messages, 'message');
+  if (r.reason === 'changed') return changeOf(r);
   if (r.kind === 'directory') return `the data that ${r.nodes.join(', ')} had before its reset`;
   if (r.kind === 'vhost') return `the deleted virtual host “${r.vhost}” with ${messages}`;
   if (r.reason === 'deleted') return `the deleted ${r.kind} “${r.queue}” with ${messages}`;
@@ -55,10 +155,15 @@ export function contentsOf(r) {
 }
 
 /**
- * Says in two words what has happened.
+ * Says in a few words what has happened.
  * @param {Removal} r
  */
 export function reasonOf(r) {
+  if (r.reason === 'changed') {
+    const deleted = r.objects.filter((o) => o.deleted).length;
+    const how = [deleted > 0 && 'deleted', deleted < r.objects.length && 'overwritten'].filter(Boolean).join(' or ');
+    return r.operation in operations ? `${how} in ${operations[r.operation]}` : how;
+  }
   if (r.reason === 'deleted') return `deleted ${r.kind === 'vhost' ? 'virtual host' : r.kind}`;
   if (r.reason === 'history') return `${r.kind} history`;
   return r.reason === 'undefined' ? `${r.kind} unknown` : r.reason.replace('-', ' ');

@@ -14,7 +14,7 @@
  * @property {string} text
  * @property {string} [detail]
  * @property {number} [messages] that a purge, a deletion or a transfer has taken
- * @property {string} [removal] the ID under which the bin may keep those
+ * @property {string} [removal] the ID under which the bin may keep those, or the former definitions
  * @property {string} [phase] of a finding: begin, worse or end
  * @property {number} [since] when a finding that ends began
  */

@@ -1,12 +1,13 @@
 /** The removals that can be undone. */
-import { html } from '../core/dom.js';
-import { bytes, count, span, time } from '../core/format.js';
-import { contentsOf, fatesOf, gapOf, needsTarget, reasonOf, targetOf } from '../domain/bin.js';
+import { html, useState } from '../core/dom.js';
+import { bytes, count, plural, span, time } from '../core/format.js';
+import { contentsOf, fatesOf, gapOf, nameOf, needsTarget, reasonOf, targetOf, withoutClientRoutine } from '../domain/bin.js';
 import { Page, Badge, Card, Empty, Loaded, Note } from '../ui/parts.js';
 import { SmallTable, nameCell } from '../ui/table.js';
+import { Tick } from '../ui/forms.js';
 import { useScope } from '../ui/shell.js';
 import { useBin } from '../ui/bin.js';
-import { forgetRemoval, undoRemoval } from '../ui/bin-actions.js';
+import { forgetRemoval, showDefinitions, undoRemoval } from '../ui/bin-actions.js';
 
 /** @typedef {import('../domain/bin.js').Removal} Removal */
 
@@ -19,14 +20,15 @@ function Actions({ removal: r }) {
     <div class="row own-line">
       ${!needsTarget(r) && (r.reason !== 'history' || r.messages > 0) && button('Undo', () => undoRemoval(r))}
       ${r.kind !== 'vhost' && r.messages > 0 && button(`Undo to another ${targetOf(r)}`, () => undoRemoval(r, true))}
+      ${r.objects.length > 0 && button('Show', () => showDefinitions(r))}
       ${button('Forget', () => forgetRemoval(r))}
     </div>`;
 }
 
 const columns = [
   {
-    id: 'name', label: 'Name', by: (r) => r.queue || r.vhost,
-    cell: (r) => html`<span class="strong wraps removed">${r.kind === 'directory' ? r.nodes.join(', ') : r.queue || r.vhost || 'Unknown'}</span><span class="sub">${r.id}</span>`,
+    id: 'name', label: 'Name', by: nameOf,
+    cell: (r) => html`<span class="strong wraps removed">${nameOf(r)}</span><span class="sub">${r.id}</span>`,
   },
   {
     id: 'vhost', label: 'Virtual host', by: (r) => r.vhost,
@@ -36,27 +38,38 @@ const columns = [
     id: 'what', label: 'What', by: reasonOf,
     cell: (r) => html`
       ${reasonOf(r)} ${(r.incomplete || r.not_kept > 0) && html`<${Badge} tone="warn">partly kept<//>`}
-      ${[r.user && `by ${r.user}`, fatesOf(r), gapOf(r)].filter(Boolean).map((text) => html`<span class="sub wraps">${text}</span>`)}`,
+      ${[r.user && `by ${r.by_client ? 'a client of ' : ''}${r.user}`, fatesOf(r), gapOf(r)].filter(Boolean).map((text) => html`<span class="sub wraps">${text}</span>`)}`,
   },
   {
     id: 'messages', label: 'Messages', num: true, by: (r) => r.messages,
-    cell: (r) => html`${r.kind === 'directory' ? '' : count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>`,
+    cell: (r) => r.reason !== 'changed' && html`${r.kind === 'directory' ? '' : count(r.messages)}<span class="sub">${bytes(r.bytes)}</span>`,
   },
   { id: 'at', label: 'Removed', by: (r) => Date.parse(r.at), cell: (r) => html`${time(r.at)}<span class="sub">kept until ${time(r.until)}</span>` },
   { id: 'act', label: '', act: true, cell: (r) => html`<${Actions} removal=${r} />` },
 ];
 
+/** @param {{removals: Removal[]}} props */
+function Removals({ removals }) {
+  const [showsAll, setShowsAll] = useState(false);
+  const unusual = withoutClientRoutine(removals);
+  const folded = removals.length - unusual.length;
+  return html`
+    ${folded > 0 && html`
+      <div class="tools"><${Tick} label=${`Show ${plural(folded, 'earlier change')} by clients`} value=${showsAll} set=${setShowsAll} /></div>`}
+    <${SmallTable} label="removals" columns=${columns} rows=${showsAll ? removals : unusual} keyOf=${(r) => r.id} stacks
+      empty=${html`<${Empty} icon="trash" title="The bin is empty">You see only the messages that you were allowed to read when they left.<//>`} />`;
+}
+
 /** The page. */
 export function BinPage() {
   const poll = useBin({ vhost: useScope().vhost });
   return html`
-    <${Page} title="Bin" lead="What has left without a consumer’s acknowledgement: purges, deletions, and the history of what each queue and exchange has dropped.">
+    <${Page} title="Bin" lead="What can be brought back: purged, deleted and dropped messages, and definitions that were deleted or overwritten.">
       <${Loaded} poll=${poll}>${(bin) => html`
         ${bin.missing && html`<${Note} tone="warn" title="Removals may be missing">${`There was no answer from ${bin.missing}. Each node keeps its own removals.`}<//>`}
         ${bin.keptFor === 0 && html`<${Note} tone="warn" title="The bin is off">The setting bin-time is 0.<//>`}
         <${Card} title="Removals" lead=${bin.keptFor > 0 && `Newest first. Each stays for ${span(bin.keptFor)}, unless the node needs the room.`} flush>
-          <${SmallTable} label="removals" columns=${columns} rows=${bin.removals} keyOf=${(r) => r.id} stacks
-            empty=${html`<${Empty} icon="trash" title="The bin is empty">You see only the messages that you were allowed to read when they left.<//>`} />
+          <${Removals} removals=${bin.removals} />
         <//>`}<//>
     <//>`;
 }

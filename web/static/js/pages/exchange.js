@@ -32,7 +32,7 @@ export function ExchangePage({ vhost, name }) {
   const deletion = { path: `${path}/deletion` };
   const bindings = async () => (await get(`${path}/bindings/source`)).length + (await get(`${path}/bindings/destination`)).length;
   const remove = useOneAtATime(() => attempt(async () => confirmChange(deletion, await previewOf(deletion), {
-    title: `Delete the exchange “${title}”?`, action: 'Delete exchange',
+    title: `Delete the exchange “${title}”?`, action: 'Delete exchange', isKept: x?.durable && x.type !== 'x-recent-history',
     lost: [
       `the exchange in the virtual host “${vhost}”`, plural(await bindings(), 'binding'),
       ...(x?.messages_delayed ? [plural(x.messages_delayed, 'delayed message')] : []),

@@ -11,6 +11,7 @@ import { Used } from '../ui/used.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
 import { Form, Field, Select, useForm } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
+import { withDefinitionKept } from '../ui/bin.js';
 import { confirm, say } from '../ui/dialog.js';
 import { useVhosts } from '../ui/choices.js';
 
@@ -84,10 +85,10 @@ function Kind({ kind }) {
   const k = kinds[kind];
   const poll = usePoll(`/${k.path}`);
   const rows = (poll.data || []).flatMap((l) => Object.entries(Array.isArray(l.value) ? {} : l.value).map(([name, value]) => ({ of: l[kind], name, value })));
-  const clear = (r) => confirm({
+  const clear = (r) => confirm(withDefinitionKept({
     title: 'Clear this limit?', lost: [`${r.name} of “${r.of}”: it becomes unlimited`], action: 'Clear',
     run: () => del(at(k.path, r.of, r.name)), next: refresh,
-  });
+  }));
   const columns = [
     { id: 'of', label: k.label, by: (r) => r.of, cell: (r) => r.of }, { id: 'name', label: 'Limit', by: (r) => r.name, cell: (r) => r.name },
     { id: 'value', label: 'Value', num: true, by: (r) => r.value, cell: (r) => (r.value < 0 ? 'none' : count(r.value)) },

@@ -127,7 +127,7 @@ function Actions({ link }) {
   const deletion = { path: at('shovels', vhost, name, 'deletion') };
   const remove = useOneAtATime(() => attempt(async () => confirmChange(deletion, await previewOf(deletion), {
     title: 'Delete this shovel?', text: `The shovel “${name}” stops. The queues and exchanges that it connects stay.`,
-    action: 'Delete shovel', run: () => del(path), next: refresh,
+    action: 'Delete shovel', isKept: true, run: () => del(path), next: refresh,
   })));
   const isPaused = link.state === 'paused';
   const pause = async () => {
@@ -159,6 +159,7 @@ function Upstreams({ vhost }) {
   const poll = usePoll(at('parameters', 'federation-upstream', ...(vhost ? [vhost] : [])));
   const remove = (u) => confirm({
     title: 'Delete this upstream?', lost: [`The links to “${u.name}”, and the messages that wait for them on that broker`],
+    text: 'If the bin is on, an undo brings back the upstream, but not the messages.',
     action: 'Delete upstream', run: () => del(at('parameters', 'federation-upstream', u.vhost, u.name)), next: refresh,
   });
   const columns = [

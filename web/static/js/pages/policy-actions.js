@@ -72,7 +72,7 @@ export const deletePolicy = (sort, p) => attempt(async () => {
   const preview = await previewOf(change);
   const governed = objectsText(preview, 'leaves_policy');
   await confirmChange(change, preview, {
-    title: `Delete the ${sort.one} “${p.name}”?`, action: 'Delete policy',
+    title: `Delete the ${sort.one} “${p.name}”?`, action: 'Delete policy', isKept: true,
     text: `In the virtual host “${p.vhost}”, it applies to ${governed || 'nothing'} now.`,
     run: () => del(path), said: `Policy “${p.name}” deleted`,
     next: () => { patchQuery({ edit: '', vhost: '' }); refresh(); },

@@ -13,6 +13,7 @@ import { Form } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
 import { HiddenSpace, UserFields, userBody, userValues } from '../ui/user-fields.js';
 import { Permissions } from '../ui/permissions.js';
+import { withDefinitionKept } from '../ui/bin.js';
 import { confirm, say } from '../ui/dialog.js';
 
 /** @param {{name: string}} props */
@@ -21,7 +22,7 @@ export function UserPage({ name }) {
   const permissions = usePoll(at('users', name, 'permissions'));
   const u = poll.data;
   const tags = tagList(u?.tags);
-  const remove = () => confirm({
+  const remove = () => confirm(withDefinitionKept({
     title: `Delete the user “${name}”?`, action: 'Delete user',
     lost: [
       `the user and its permissions${permissions.data ? ` in ${plural(permissions.data.length, 'virtual host')}` : ''}`,
@@ -29,7 +30,7 @@ export function UserPage({ name }) {
       ...(name === session()?.name ? ['this is you: your session ends'] : []),
     ],
     run: () => del(at('users', name)), said: `User “${name}” deleted`, next: () => go(href(['users'])),
-  });
+  }));
   return html`
     <${Page} title=${name} crumbs=${[['Users', '#/users']]}
       tags=${html`<${HiddenSpace} name=${name} />${tags.map((t) => html`<${Badge} tone=${t === 'administrator' ? 'accent' : ''}>${t}<//>`)}`}

@@ -37,16 +37,17 @@ async function readBin(scope, signal) {
 /** Like usePoll, for a Listing. @param {Scope} scope @param {boolean} [once] */
 export const useBin = (scope, once) => usePoll(`/bin${query(scope)}`, { once, load: (signal) => readBin(scope, signal) });
 
-const condition = 'The bin keeps the persistent messages that are removed, if it has room.';
+const forMessages = 'The bin keeps the persistent messages that are removed, if it has room.';
+const forDefinitions = 'The bin keeps durable definitions, if it has room. The Bin page brings them back.';
 
 /** Why the bin would not keep a queue's messages, by its outlook. @type {Record<string, string>} */
 const obstacles = { nothing: 'A policy with bin-keeps=nothing applies.', 'no-room': 'The bin has no room for all messages of this queue.' };
 
 /**
  * Says in a question whether the bin is likely to keep what the action removes. It shows nothing if the node has no bin.
- * @param {{scope: Scope}} props
+ * @param {{scope: Scope, condition?: string}} props
  */
-export function BinOutlook({ scope }) {
+export function BinOutlook({ scope, condition = forMessages }) {
   const { data: bin, error } = useBin({ ...scope, outlook: 'true' }, true);
   // The note is there from the start, so that the buttons below it do not move when the answer comes.
   if (!bin) return !error && html`<${Note} title="Looking at the bin …">${condition}<//>`;
@@ -73,7 +74,8 @@ export async function watchBin(scope) {
     const now = await readBin({ ...scope, within: ((performance.now() - began) / 1000 + margin).toFixed(3) });
     // Histories also grow without any action, so they count only if the action has left nothing else.
     const grown = now.removals.filter((r) => r.reason === 'history' && r.messages + r.not_kept > (known.get(r.id) ?? 0));
-    return { ...now, grown, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'history') };
+    // The report is about messages, so a policy that the action has overwritten must not pass for them.
+    return { ...now, grown, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'history' && r.reason !== 'changed') };
   };
   return async (timeout) => {
     const deadline = Date.now() + (before.keptFor > 0 ? timeout : 0);
@@ -130,4 +132,16 @@ export const withBin = (scope, timeout, question) => ({
     await question.run(...args);
     report(timeout);
   },
+});
+
+/**
+ * Returns a question that also says whether the deletion of a definition can be undone.
+ * @template {Parameters<typeof import('./dialog.js').confirm>[0]} Q
+ * @param {Q} question
+ * @returns {Q}
+ */
+export const withDefinitionKept = (question) => ({
+  lostTitle: 'What will be removed',
+  ...question,
+  more: (close) => html`<${BinOutlook} scope=${{}} condition=${forDefinitions} />${question.more?.(close)}`,
 });

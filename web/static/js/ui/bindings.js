@@ -1,6 +1,6 @@
 /** Bindings of an exchange or a queue: lists with Unbind, and a form to bind. */
 import { html, useState } from '../core/dom.js';
-import { at, post, exchangeName } from '../core/api.js';
+import { at, get, post, exchangeName } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { may } from '../core/session.js';
 import { refresh } from '../core/poll.js';
@@ -27,10 +27,23 @@ const path = (b) => at('bindings', b.vhost, 'e', exchangeName(b.source), b.desti
 const remains = (b) => `Messages ${b.routing_key ? `with the routing key “${b.routing_key}” ` : ''}no longer go `
   + `from “${exchangeLabel(b.source)}” to the ${b.destination_type} “${b.destination}” by this binding`;
 
+/**
+ * Reports whether a binding is the only one of a queue that is meant to last. Such a queue then looks healthy, and gets nothing.
+ * @param {Record<string, any>} b
+ */
+async function isLastOfDurableQueue(b) {
+  if (b.destination_type !== 'queue') return false;
+  const queue = at('queues', b.vhost, b.destination);
+  const [q, bindings] = await Promise.all([get(`${queue}?columns=durable,exclusive`), get(`${queue}/bindings?columns=source`)]);
+  return q.durable && !q.exclusive && bindings.filter((other) => other.source !== '').length === 1;
+}
+
 async function unbind(b) {
   const deletion = { path: `${path(b)}/deletion` };
-  return confirmChange(deletion, await previewOf(deletion), {
-    title: 'Unbind?', action: 'Unbind',
+  const [preview, isLast] = await Promise.all([previewOf(deletion), isLastOfDurableQueue(b)]);
+  return confirmChange(deletion, preview, {
+    title: 'Unbind?', action: 'Unbind', isKept: true,
+    notice: isLast ? `This is the last binding of the durable queue “${b.destination}”, which will get only the messages that are sent to it by name.` : undefined,
     lost: [remains(b)],
     run: () => del(path(b)), said: 'Binding removed', next: refresh,
   });

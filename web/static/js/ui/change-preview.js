@@ -7,7 +7,7 @@ import { post, query } from '../core/api.js';
 import { queueHref, exchangeHref } from '../core/router.js';
 import { count, plural } from '../core/format.js';
 import { allowance, countedAgain } from '../domain/loss.js';
-import { expected, withBin } from './bin.js';
+import { expected, withBin, withDefinitionKept } from './bin.js';
 import { Badge, Note, ErrorNote } from './parts.js';
 import { confirm, say } from './dialog.js';
 
@@ -25,7 +25,8 @@ export const previewOf = (change, params, signal) => post(`/preview${change.path
  * Asks whether to make a change, and makes it. The dialog shows the preview's warnings, and offers its fixes.
  * It asks again if the change would drop many more messages at the click.
  * @param {Change} change @param {Record<string, any>} preview
- * @param {Parameters<typeof confirm>[0] & {removes?: import('./bin.js').Scope}} question removes is for a deletion that takes messages
+ * @param {Parameters<typeof confirm>[0] & {removes?: import('./bin.js').Scope, isKept?: boolean}} question
+ * removes is for a deletion that takes messages, and isKept for one of a durable definition
  * @returns {Promise<{done: boolean, fix?: Record<string, any>}>} fix is the one that was chosen instead of the change
  */
 export async function confirmChange(change, preview, question) {
@@ -36,9 +37,11 @@ export async function confirmChange(change, preview, question) {
     <${Fixes} fixes=${preview.fixes} choose=${(chosen) => { fix = chosen; close(false); }} />
     <${Objects} change=${change} first=${preview} />`;
   let grown;
-  const { said, next, removes = preview.queues.drops_messages > 0 ? {} : undefined, ...rest } = question;
+  const { said, next, isKept, removes = preview.queues.drops_messages > 0 ? {} : undefined, ...rest } = question;
   const plain = { ...rest, lost: [...preview.warnings, ...question.lost || []], more };
-  const asked = removes ? withBin(removes, expected, plain) : plain;
+  let asked = plain;
+  if (removes) asked = withBin(removes, expected, plain);
+  else if (isKept && preview.warnings.length === 0) asked = withDefinitionKept(plain); // an undo does not repair what a warning is about
   const run = async () => {
     const fresh = await previewOf(change);
     if (dropped(fresh) > allowance(dropped(preview))) grown = fresh;

@@ -13,7 +13,7 @@ const pages = [
   ['Policies', 'policies', 'admin'], ['Limits', 'limits', 'admin'], ['Links: shovels and federation', 'links', 'connections'],
   ['Definitions', 'definitions', 'download'], ['Audit trail', 'audit', 'admin'], ['Timeline', 'timeline', 'timeline'],
   ['Usage: disk and quotas', 'usage', 'usage'], ['Retained messages', 'retained', 'messages'], ['Trace', 'trace', 'search'],
-  ['Bin: undo a purge or deletion', 'bin', 'trash'],
+  ['Bin: undo a purge, deletion or change', 'bin', 'trash'],
 ];
 const most = 6; // results per kind
 

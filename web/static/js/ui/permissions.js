@@ -10,6 +10,7 @@ import { Fold, Empty, Loaded } from './parts.js';
 import { Form, Field, Select } from './forms.js';
 import { HiddenSpace } from './user-fields.js';
 import { Conflict, useEdit } from './edit.js';
+import { withDefinitionKept } from './bin.js';
 import { confirm, say } from './dialog.js';
 import { useVhosts, useNames } from './choices.js';
 
@@ -27,17 +28,17 @@ const subject = (of) => (of === 'user'
 
 const exchange = { id: 'exchange', label: 'Exchange', cell: (p) => exchangeLabel(p.exchange) };
 
-const clear = (p) => confirm({
+const clear = (p) => confirm(withDefinitionKept({
   title: `Clear the permissions of ${p.user}?`, action: 'Clear',
   lost: [`what “${p.user}” may do in the virtual host “${p.vhost}”`],
   run: () => del(at('permissions', p.vhost, p.user)), next: refresh,
-});
-const clearTopic = (p) => confirm({
+}));
+const clearTopic = (p) => confirm(withDefinitionKept({
   title: `Clear the topic permissions on “${exchangeLabel(p.exchange)}” of ${p.user}?`, action: 'Clear',
   lostTitle: 'This lifts a restriction',
   lost: [`“${p.user}” may then use every routing key on this exchange, as far as its permissions in the virtual host “${p.vhost}” allow.`],
   run: () => del(at('topic-permissions', p.vhost, p.user, exchangeName(p.exchange))), next: refresh,
-});
+}));
 
 /**
  * @param {{of: 'user'|'vhost', name: string}} props the user or virtual host whose permissions are shown
