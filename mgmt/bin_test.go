@@ -50,7 +50,7 @@ func TestBin_ListsUndoesAndForgets(t *testing.T) {
 	for _, body := range []string{`{"to":""}`, `{"to":null}`, `{"queue":"c"}`, `[1]`} {
 		n.wantPart(400, "bad_request", "POST", first+"/undo", body)
 	}
-	n.want(200, `{"returned":1,"expired":0,"damaged":0,"declared":0,"rolled_back":0,"duplicates":0,"duplicate_keys":[],"left":0,"problems":[],"skipped":[],"permissions":[]}`,
+	n.want(200, `{"returned":1,"expired":0,"damaged":0,"declared":0,"retained":0,"rolled_back":0,"duplicates":0,"duplicate_keys":[],"left":0,"problems":[],"skipped":[],"needs_access":0,"paused":[],"added":[],"permissions":[]}`,
 		"POST", first+"/undo", "", header("Content-Type", ""))
 	n.wantPart(404, "no removal", "POST", first+"/undo", "")
 	n.want(200, "[]", "GET", "/api/bin?queue=a", "")

@@ -26,8 +26,8 @@ const bindingsPath = "/api/bindings/{vhost}/e/{source}/{type}/{destination}"
 var resourceSchemas = []resourceSchema{
 	replicaReportSchema,
 	removalSchema,
-	undoneSchema,
 	undoPreviewSchema,
+	undoneSchema,
 	{
 		name:    "Queue",
 		example: `{"durable":true,"auto_delete":false,"arguments":{"x-queue-type":"quorum"},"node":"amqpd@n1"}`,

@@ -39,6 +39,7 @@ var rights = []struct{ who, method, path, body string }{
 	{tenants + " reader writer configurer", "GET", "/preview/exchanges/%2F/amq.topic/routing", ""},
 	{tenants + " reader writer configurer outsider", "POST", "/bin/none/undo", ""}, // see TestBin_Rights
 	{tenants + " reader writer configurer outsider", "DELETE", "/bin/none", ""},
+	{tenants + " reader writer configurer outsider", "POST", "/bin/none/preview", ""},
 
 	{configurers, "PUT", "/exchanges/%2F/new", `{"type":"direct"}`},
 	{configurers, "POST", "/preview/exchanges/%2F/x/deletion", ""},

@@ -40,12 +40,11 @@ func (b *Broker) beginDeletions(t *batch, c *applied, removed *meta.Objects, tod
 			ID: b.vhostDeletionID(v), Reason: api.Deleted, At: b.clock(), User: c.who.User,
 			Cluster: b.ClusterID(), Vhost: name, Birth: v.Birth, Kind: api.RemovedVhost, InVhost: true, Durable: true,
 		}
-		b.keepEditsOfVhost(t, r, c.before)
 		r.Definitions, r.Bare = bin.DeletedVhost(v, c.before), b.keepsNoRetained(name, c.before)
 		for d := range c.before.Queues(name) {
 			r.Queues = append(r.Queues, d.ID)
 		}
-		todo.vhostFills = append(todo.vhostFills, b.bin.Begin(r, bin.Size{}))
+		todo.vhostFills = append(todo.vhostFills, b.beginVhostDeletion(t, r, c.before))
 		todo.removals[deleted{"vhost.delete", name, name}] = r.ID
 	}
 	begin := func(q *localQueue) string {
@@ -72,10 +71,20 @@ func (b *Broker) beginDeletions(t *batch, c *applied, removed *meta.Objects, tod
 	}
 }
 
-// keepEditsOfVhost adds the links and the permissions of a deleted virtual host to its removal. REQUIRES definitions.
-func (b *Broker) keepEditsOfVhost(t *batch, r bin.Record, before *meta.View) {
-	r.Durable = false // the part lasts for as long as it has edits
-	t.inGroup(func(g *store.Group) { b.bin.KeepEdits(g, r, bin.LostWithVhost(r.Vhost, before)) })
+// beginVhostDeletion writes the record of a deleted virtual host together with the edits for its links and permissions, so that a
+// crash leaves both or neither. It returns nil if the bin has no room. REQUIRES definitions.
+func (b *Broker) beginVhostDeletion(t *batch, r bin.Record, before *meta.View) *bin.Fill {
+	fill := b.bin.Begin(r, bin.Size{})
+	if fill == nil {
+		return nil
+	}
+	edits := bin.LostWithVhost(r.Vhost, before)
+	r.Definitions, r.Queues, r.Durable = nil, nil, false // the second part lasts for as long as it has edits
+	t.inGroup(func(g *store.Group) {
+		fill.Add(g, nil)
+		b.bin.KeepEdits(g, r, edits)
+	})
+	return fill
 }
 
 // keepsNoRetained reports whether a policy keeps the messages of an exchange out of the bin, so that a virtual host's retained

@@ -41,7 +41,7 @@ func bringBack(s *site, arguments ...string) float64 {
 func undoVhost(s *site) float64 {
 	fillQueues(s)
 	s.ask(http.MethodDelete, "/api/vhosts/VHOST", nil)
-	return bringBack(s, "undo", onlyRemoval(s), "--yes")
+	return bringBack(s, "undo", onlyRemoval(s), "--yes", "--access")
 }
 
 func restoreVhost(s *site) float64 {
