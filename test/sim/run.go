@@ -18,6 +18,10 @@ import (
 // Unlike a timeout, the limit does not depend on the machine's load.
 const withCPULimit = `ulimit -t 40; exec "$0" "$@"`
 
+// runtimeSettings is the GODEBUG of a run. All settings but the first only save time. Without ML-KEM, Go would agree on
+// P-384 for the nodes' connections, which can double the time of a run. tlsdemote256ecc=0 makes it X25519.
+const runtimeSettings = "tlsmlkem=0,tlsdemote256ecc=0,gcshrinkstackoff=1,madvdontneed=0"
+
 // run is a seed, or a part of its plan.
 type run struct {
 	seed                         int
@@ -50,7 +54,7 @@ func (r run) execute() outcome {
 	cmd := exec.Command("sh", "-c", withCPULimit, binary, "-test.run=^TestSeed$", "-seed", strconv.Itoa(r.seed), "-steps", r.steps, "-flows", r.flows,
 		"-faults", r.faults, "-nodes", *nodes, "-mutant", r.mutant, "-follow", *follow,
 		fmt.Sprint("-narrow=", *narrow), fmt.Sprint("-log=", *log), fmt.Sprint("-stacks=", *stacks))
-	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "GODEBUG=tlsmlkem=0,gcshrinkstackoff=1,madvdontneed=0"} // the last two only save time
+	cmd.Env = []string{"GOMAXPROCS=1", "GOGC=off", "TZ=UTC", "GODEBUG=" + runtimeSettings}
 	var stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = io.Discard, &stderr
 	if *log {
