@@ -24,10 +24,27 @@ func (t *traffic) govern(definition object) {
 	}
 }
 
+// outrunsRate reports whether the flow's queue needs a minute for its backlog at its delivery rate. The publishers then wait.
+// Otherwise a few floods could leave more messages than the rate lets through in the two minutes in which all must arrive.
+func (t *traffic) outrunsRate() bool {
+	const longest = 60 // seconds
+	if t.rate == 0 {
+		return false
+	}
+	backlog := 0
+	for _, m := range t.messages {
+		if (m.waiting || m.confirmed != 0) && !m.arrived && !m.mayBeLost {
+			backlog++
+		}
+	}
+	return backlog >= longest*t.rate
+}
+
 // rated has two consumers that take no time. Together they must not get more than the rate, unless a fault has bunched the deliveries.
 func rated(t *traffic) {
 	const window, burst = 2, 2 // seconds; one message, and one more for the jitter of the network
 	w := t.w
+	t.rate = deliveryRate
 	var governed time.Duration
 	var received []time.Duration
 	go func() {
@@ -63,6 +80,7 @@ func fairHeader(m *message) amqp.Table { return amqp.Table{"tenant": int32(fairK
 
 // takingTurns has one consumer, which must get the messages of each key in order.
 func takingTurns(t *traffic) {
+	t.rate = 10
 	go t.govern(object{"fair-by": "tenant", "max-delivery-rate": "10/s"})
 	consumers(1)(t)
 	t.surge(30, time.Minute)
@@ -85,6 +103,7 @@ func limitingKeys(t *traffic) {
 // turningABacklog has a rate that leaves a backlog, and an operator who keeps setting and removing fair-by. Its one consumer must get
 // the messages of each key in order, whether or not they have arrived with their keys.
 func turningABacklog(t *traffic) {
+	t.rate = 10
 	consumers(1)(t)
 	t.surge(30, time.Minute)
 	go func() {

@@ -33,6 +33,7 @@ type traffic struct {
 
 	hurried       chan struct{}       // closed to end the pauses of the publishers
 	burst         int                 // messages to send without a pause
+	rate          int                 // the deliveries a second that its queue allows; 0 means any number
 	lastConfirmed time.Duration       // when the newest confirmed message was sent
 	check         func() error        // the flow's own check at the end, or nil
 	afterRound    func() error        // likewise after each round
@@ -207,6 +208,9 @@ func (t *traffic) surge(messages int, longest time.Duration) {
 
 // pause waits until the next message is due.
 func (t *traffic) pause() {
+	for t.outrunsRate() {
+		time.Sleep(pollInterval)
+	}
 	if t.burst > 0 {
 		t.burst--
 		time.Sleep(time.Duration(rand.N(2)) * time.Millisecond)
