@@ -192,7 +192,7 @@ func (t *traffic) checkSynced(m *message) {
 		return
 	case mayHaveLeft && !t.w.plan.alone() && !t.w.calmSince(m.sent): // and its leader may have failed since
 		return
-	case mayHaveLeft, t.delaysOnTwoNodes():
+	case mayHaveLeft, t.delaysOnTwoNodes(), t.lostNamedNode():
 		want = 1
 	}
 	if m.synced.count() < want {
@@ -211,6 +211,30 @@ func (t *traffic) delaysOnTwoNodes() bool {
 		if q.DelaysFor != "" && q.DelaysFor == t.exchange {
 			p, _ := v.Placement(q.ID)
 			return p.Min == 1
+		}
+	}
+	return false
+}
+
+// lostNamedNode reports whether the flow's policy names two nodes, of which the operator has removed one in this round.
+// The queue then has one replica, so its minimum is 1. If the node returns, the minimum rises only with the in-sync set.
+func (t *traffic) lostNamedNode() bool {
+	if !t.w.round.has(leaves) {
+		return false
+	}
+	for _, n := range t.w.nodes { // the leader may be the first to know
+		if n.broker == nil {
+			continue
+		}
+		v := n.broker.Definitions()
+		q, exists := v.Queue("/", t.name)
+		if !exists {
+			continue
+		}
+		p, placed := v.Placement(q.ID)
+		r := t.w.replicas[q.ID]
+		if placed && p.Min == 1 && (namesOneMember(v, p) || r != nil && r.namedOne) {
+			return true
 		}
 	}
 	return false

@@ -18,6 +18,7 @@ type replicaRecord struct {
 	wasOut     [maxNodes]bool          // by index: the node has been out of sync in this round
 	heir       *node                   // the replica that was in sync last, after the only one in sync was lost
 	lost       *node                   // a node that has lost its disk in this round, while others were in sync too
+	namedOne   bool                    // at some time in this round, only one of the nodes that its policy names was a member
 
 	// For a queue without consumers:
 	backlog  map[uint64]uint64 // the entries that all its replicas had when the round began
@@ -105,6 +106,7 @@ func (w *World) observePlacements(v *meta.View) {
 		}
 		w.logf("  queue %s: %s", q.Name, w.describe(v, p))
 		r.placement = *p
+		r.namedOne = r.namedOne || namesOneMember(v, p)
 		r.wanted = min(r.wanted, p.Target.Len())
 		clear(r.inSync)
 		for _, n := range w.members(v, p.InSync) {
@@ -115,6 +117,17 @@ func (w *World) observePlacements(v *meta.View) {
 			w.chooseHeir(r, r.lost)
 		}
 	}
+}
+
+// namesOneMember reports whether a queue's policy names nodes, and only one of those is a member of the cluster.
+func namesOneMember(v *meta.View, p *meta.Placement) bool {
+	named, members := strings.Fields(p.Wish.Named), 0
+	for _, name := range named {
+		if _, known := v.NodeNamed(name); known {
+			members++
+		}
+	}
+	return members == 1
 }
 
 // lacking counts the entries of want that a replica does not have.
