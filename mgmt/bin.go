@@ -30,6 +30,7 @@ var undoInputs = []input{
 	{name: "to", kind: "string", doc: "A queue for the messages, or a stream for those of a stream, which is declared if it is missing; default: where they came from"},
 	{name: "vhost", kind: "string", doc: "The virtual host of that queue, or another name for a deleted virtual host; default: the removal's own"},
 	{name: "access", kind: "boolean", doc: "Also bring back users and permissions"},
+	conditionsInput,
 }
 
 var changedObjectMembers = []input{
@@ -62,7 +63,7 @@ var removalSchema = resourceSchema{
 		{name: "kind", kind: "string", doc: "The type of the object that had the messages, such as queue, stream, exchange, vhost or directory; definitions for a change", required: true},
 		{name: "vhost", kind: "string", doc: "The virtual host, or empty if it is not known", required: true},
 		{name: "queue", kind: "string", doc: "The name of the queue or exchange, or empty", required: true},
-		{name: "messages", kind: "integer", doc: "The messages that an undo would return", required: true},
+		{name: "messages", kind: "integer", doc: "The messages that it keeps. An undo leaves out those with the fate acked, unless its filter names that fate", required: true},
 		{name: "bytes", kind: "integer", doc: "The size of their bodies"},
 		{name: "user", kind: "string", doc: "Who asked for the removal, or empty if that is not known"},
 		{name: "at", kind: "string", doc: "When its newest messages were removed, in RFC 3339"},
@@ -97,6 +98,7 @@ var undoneSchema = resourceSchema{
 		{name: "problems", kind: "array", doc: "Why the undo has to be repeated"},
 		{name: "skipped", kind: "array", doc: "A sentence for each definition that is still in the bin"},
 		{name: "needs_access", kind: "integer", doc: "Those of the skipped definitions that return with access"},
+		{name: "continued", kind: "boolean", doc: "Whether the undo has only continued an interrupted replay, and so has left out the messages that came since"},
 		{name: "paused", kind: "array", doc: "The links that are back, and wait to be resumed"},
 		{name: "added", kind: "array", doc: "The first definitions that the operation had added, and that stay", members: changedObjectMembers},
 		{name: "permissions", kind: "array", doc: "What users were allowed in a virtual host that release 0.10.0 has deleted. The undo does not grant them", members: []input{
@@ -115,6 +117,7 @@ func (c *call) binUser() broker.BinUser {
 		Who:           c.requester(),
 		Administrator: c.isAdministrator(),
 		Policymaker:   c.tags.Has(auth.Policymaker),
+		Monitor:       c.isMonitor(),
 		Outside:       c.user.Outside.Decides(),
 		Agent: func(vhost string) (*broker.Agent, error) {
 			return c.s.broker.AsUser(c.requester(), c.user, c.peer(), vhost)
@@ -139,8 +142,7 @@ func getBin(c *call) error {
 	}
 	removals, missing := c.s.broker.Removals(c.binUser(), scope, c.query("id"))
 	for i := range removals {
-		r := &removals[i]
-		r.Steps, r.Objects, r.Added = orEmpty(r.Steps), orEmpty(r.Objects), orEmpty(r.Added)
+		fillLists(&removals[i])
 	}
 	if len(missing) > 0 {
 		c.w.Header().Set(api.MissingNodesHeader, strings.Join(missing, ", "))
@@ -166,15 +168,28 @@ func undoRemoval(c *call) error {
 	if shortfall == "" {
 		return c.marshalled(done)
 	}
-	text, err := json.Marshal(struct {
-		Error  string `json:"error"`
-		Reason string `json:"reason"`
+	return c.respondJSON(http.StatusConflict, struct {
+		incomplete
 		api.Undone
-	}{"incomplete", shortfall, done})
+	}{incomplete{"incomplete", shortfall}, done})
+}
+
+// incomplete is what a result has besides its counts if the request has done only a part of its work.
+type incomplete struct {
+	Error  string `json:"error"`
+	Reason string `json:"reason"`
+}
+
+func (c *call) respondJSON(status int, v any) error {
+	text, err := json.Marshal(v)
 	if err != nil {
 		return err
 	}
-	return c.respond(http.StatusConflict, func(e *encoder) { jsonshape.JSONText(text).Write(e, nil) })
+	return c.respond(status, func(e *encoder) { jsonshape.JSONText(text).Write(e, nil) })
+}
+
+func fillLists(r *api.Removal) {
+	r.Steps, r.Objects, r.Added = orEmpty(r.Steps), orEmpty(r.Objects), orEmpty(r.Added)
 }
 
 // orEmpty returns a list that JSON shows as [] and not as null.
@@ -206,7 +221,7 @@ func (c *call) undoRequest() (to broker.UndoRequest, err error) {
 	if err != nil {
 		return to, err
 	}
-	if err := b.onlyKnows(undoInputs); err != nil {
+	if to.Only, err = c.changeConditions(b, undoInputs); err != nil {
 		return to, err
 	}
 	for key, field := range map[string]*string{"to": &to.To, "vhost": &to.Vhost} {
@@ -239,10 +254,34 @@ func (c *call) withoutTimeouts() (context.Context, context.CancelFunc) {
 
 // forgetRemoval handles DELETE /api/bin/{id}.
 func forgetRemoval(c *call) error {
+	b, err := c.body()
+	if err != nil {
+		return err
+	}
+	conditions, err := c.changeConditions(b, []input{conditionsInput})
+	if err != nil {
+		return err
+	}
+	if !conditions.IsEmpty() {
+		return c.forgetInRemoval(conditions)
+	}
 	if _, err := c.s.broker.ForgetRemoval(c.binUser(), c.path("id")); err != nil {
 		return binError(err)
 	}
 	return c.noContent()
+}
+
+// forgetInRemoval erases the matches in the path's removal.
+func (c *call) forgetInRemoval(conditions broker.Conditions) error {
+	if conditions.Removal != "" && conditions.Removal != c.path("id") {
+		return badRequest("the filter names another removal than the path")
+	}
+	vhost, err := c.s.broker.VhostOfRemoval(c.binUser(), c.path("id"))
+	if err != nil {
+		return binError(err)
+	}
+	conditions.Removal = c.path("id")
+	return c.erase(vhost, conditions)
 }
 
 // binError converts an error of an undo or of forgetting. Unlike RabbitMQ's routes, it says which permission is missing.

@@ -174,6 +174,8 @@ var routeQueries = map[string][]input{
 	"GET /api/health/findings/{vhost}":         findingsInputs,
 	"GET /api/timeline":                        timelineInputs,
 	"GET /api/bin":                             binInputs,
+	"DELETE /api/bin/{id}":                     conditionInputs,
+	"GET /api/find/{vhost}":                    findInputs,
 	"GET /api/audit":                           auditInputs,
 	"GET /api/trace/{vhost}":                   traceInputs,
 	"GET /api/queues/{vhost}/{queue}/browse":   browseInputs,

@@ -205,7 +205,9 @@ var routes = []route{
 	{"GET", "/api/bin", anyLogin, 0, getBin, "The removals that can be undone, newest first; the header Amqpd-Missing-Nodes names nodes that did not answer; not in RabbitMQ"},
 	{"POST", "/api/bin/{id}/undo", anyLogin, 0, undoRemoval, "Undo a removal; 409, with the same counts, unless all is back; not in RabbitMQ"},
 	{"POST", "/api/bin/{id}/preview", anyLogin, 0, previewUndo, "What the undo of a removal would do to the definitions, and what that would cost; not in RabbitMQ"},
-	{"DELETE", "/api/bin/{id}", anyLogin, 0, forgetRemoval, "Erase a removal; not in RabbitMQ"},
+	{"POST", "/api/bin/forget/{vhost}", anyLogin, 0, forgetMatches, "Erase the messages that match from the bins of all nodes, and count those that remain elsewhere; not in RabbitMQ"},
+	{"GET", "/api/find/{vhost}", anyLogin, 0, getFind, "Search the queues, delayed exchanges, streams and bins for messages, for about a second; not in RabbitMQ"},
+	{"DELETE", "/api/bin/{id}", anyLogin, 0, forgetRemoval, "Erase a removal, or with conditions the messages in it that match; not in RabbitMQ"},
 
 	// Backups (backup.go).
 	{"GET", "/api/backup", administrator, anyOut, getBackup, "A tar file with all definitions and messages; ?partial=true leaves out nodes that are down, and ?vhost=NAME all other virtual hosts; not in RabbitMQ"},

@@ -191,14 +191,14 @@ func (b body) streamStart() (start protocol.Start, err error) {
 // maxStreamPage is the largest page of a stream, in messages.
 const maxStreamPage = 500
 
-var streamBrowseInputs = []input{
+var streamBrowseInputs = slices.Concat([]input{
 	{name: "offset", kind: "string", doc: "The offset of the first message, such as the cursor of the previous page; first, the default; or last, for the newest page"},
 	{name: "timestamp", kind: "integer", doc: "Instead of offset: a time in Unix milliseconds"},
 	{name: "limit", kind: "integer", doc: "Messages per page, up to 500; default 50"},
 	{name: "truncate", kind: "integer", doc: "Maximum bytes of each body; default 50000"},
 	{name: "encoding", kind: "string", doc: "The encoding of bodies", choices: []string{"auto", "base64"}},
 	contentHeaderInput,
-}
+}, filterInputs)
 
 // getStreamMessages handles GET /api/stream/{vhost}/{queue}/messages, an amqpd extension.
 func getStreamMessages(c *call, s *broker.StreamState) error {
@@ -207,22 +207,23 @@ func getStreamMessages(c *call, s *broker.StreamState) error {
 	truncate, badTruncate := c.queryNumber("truncate", defaultTruncate)
 	start, badStart := c.browseStart(s, limit)
 	encoding, badEncoding := c.bodyEncoding()
-	if err := cmp.Or(badLimit, badTruncate, badStart, badEncoding); err != nil {
+	filter, badFilter := c.filter()
+	if err := cmp.Or(badLimit, badTruncate, badStart, badEncoding, badFilter); err != nil {
 		return err
 	}
 	a, err := c.agent()
 	if err != nil {
 		return err
 	}
-	page, err := a.BrowseStream(c.path("queue"), start, int(limit), int(min(truncate, policy.MaxLargeBody)))
+	scanned, err := a.BrowseStream(c.path("queue"), start, filter, int(limit), int(min(truncate, policy.MaxLargeBody)))
 	if err != nil {
 		return readError(err)
 	}
-	cursor := null
-	if n := len(page); n > 0 && page[n-1].Offset+1 < s.NextOffset {
-		cursor = integer(page[n-1].Offset + 1)
+	page, cursor := scanned.Messages, null
+	if scanned.Next < s.NextOffset {
+		cursor = integer(scanned.Next)
 	}
-	head := object{{Key: "first_offset", Value: integer(s.FirstOffset)}, {Key: "next_offset", Value: integer(s.NextOffset)}, {Key: "cursor", Value: cursor}}
+	head := obj(m("first_offset", integer(s.FirstOffset)), m("next_offset", integer(s.NextOffset)), m("cursor", cursor), m("examined", integer(scanned.Examined)))
 	if c.wantsRawPage() {
 		return c.respondRawPage(head, len(page), func(i int) (*broker.Message, bool) { return &page[i].Message, false })
 	}

@@ -117,6 +117,9 @@ func (q *Queue) takeHead(d *Delivery, level int, c *chunk, slot uint64, noAck bo
 	if q.isFair() {
 		q.takeFromLine(d.Seq, true)
 	}
+	if noAck && q.rules.listsAcked {
+		q.listAcked(c, slot, d.Consumer, fx)
+	}
 	if d.Stays = noAck && q.logAll; noAck && !d.Stays {
 		q.discard(c, 1<<slot, settled, fx)
 		q.trim(fx)
@@ -162,6 +165,9 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 	d.Count, d.Redelivered, d.Stays, d.Acquired = m.Deliveries, m.Redelivered, false, 0
 	q.endTurn(normalLevel)
 	if c.NoAck {
+		if q.rules.listsAcked {
+			listHandedOver(m, c, fx)
+		}
 		fx.Release = append(fx.Release, m.Pos)
 		q.passed = q.ring.next
 	} else {
@@ -190,7 +196,7 @@ func (q *Queue) handOver(now int64, c *Consumer, m *Message, fx *Effects) {
 // the message, so the broker may write it straight from the read buffer. If PassThrough returns nil,
 // the caller must use Publish. It is not for messages with a due time, a group or a key.
 func (q *Queue) PassThrough(now int64, size uint32) *Consumer {
-	if q.ring.ready != 0 || q.ring.views != nil || q.headUnknown() || q.rules.limited && q.refuses(size) {
+	if q.ring.ready != 0 || q.ring.views != nil || q.rules.listsAcked || q.headUnknown() || q.rules.limited && q.refuses(size) {
 		return nil
 	}
 	for {

@@ -19,8 +19,11 @@ const (
 	Reasons int = iota // the number of reasons
 )
 
-// Taken stands in Effects.LeftFor for the settlement Take. Nothing is dead-lettered for it, so it is not among Reasons.
-const Taken = Reason(Reasons)
+// These two stand in Effects.LeftFor. Nothing is dead-lettered for them, so they are not among Reasons.
+const (
+	Taken = Reason(Reasons) + iota // the settlement Take
+	Acked                          // the settlement Ack, or a delivery that needs none
+)
 
 var reasons = [...]string{
 	settled:       "settled",
@@ -29,6 +32,7 @@ var reasons = [...]string{
 	MaxLen:        "maxlen",
 	DeliveryLimit: "delivery_limit",
 	Taken:         "taken",
+	Acked:         "acked",
 }
 
 // String returns the value for the reason field of an x-death entry.
@@ -106,9 +110,12 @@ type Effects struct {
 	// Release lists store positions. The broker drops one reference for each element.
 	Release []store.Pos
 	// Purged and Left describe those of the released messages that the broker's bin may keep (removed.go). Left has every message
-	// that the queue has dropped or that was settled with Take, and LeftFor has the reason for each.
+	// that the queue has dropped or that was settled with Take, and with bin-keeps=all those that were acknowledged. LeftFor has the
+	// reason for each, and LeftBy the consumer that has settled it, which is nil for Get and for a drop.
 	Purged, Left []store.Entry
 	LeftFor      []Reason
+	LeftBy       []*Consumer
+	settler      *Consumer // whose deliveries are being settled
 	// Unmet lists the IDs of the rollbacks that hold, although they have found no message. The bin may have such a message.
 	Unmet []store.Key
 	// Cancelled lists the consumers that Delete or Follow unsubscribed. The broker notifies those that
@@ -160,6 +167,8 @@ func (f *Effects) Reset() {
 	f.Ask = emptied(f.Ask)
 	f.Unmet = emptied(f.Unmet)
 	f.Purged, f.Left, f.LeftFor = emptied(f.Purged), emptied(f.Left), emptied(f.LeftFor)
+	clear(f.LeftBy)
+	f.LeftBy = emptied(f.LeftBy)
 	clear(f.Deliver) // drop the pointers to consumers
 	f.Deliver = emptied(f.Deliver)
 	clear(f.Cancelled)

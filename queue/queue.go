@@ -99,7 +99,8 @@ type rules struct {
 	rejectsToDLX   bool  // refused messages are also dead-lettered
 	deadLetter     bool  // there is a dead-letter exchange
 	listsLeft      bool  // see Effects.Left
-	freeReturns    bool  // this and the next three are as in policy.Settings
+	listsAcked     bool
+	freeReturns    bool // this and the next three are as in policy.Settings
 	countsReturns  bool
 	releasesCount  bool
 	returnsGoFirst bool
@@ -109,7 +110,7 @@ type rules struct {
 func (k *kind) rules(s *policy.Settings) rules {
 	r := rules{
 		ttl: s.MessageTTL, expires: s.Expires, maxLength: s.MaxLength, maxBytes: s.MaxBytes,
-		deliveryLimit: -1, deadLetter: s.DeadLetter, listsLeft: s.BinKeeps != policy.KeepsNothing,
+		deliveryLimit: -1, deadLetter: s.DeadLetter, listsLeft: s.BinKeeps != policy.KeepsNothing, listsAcked: s.BinKeeps == policy.KeepsAll,
 		freeReturns: s.FreeReturns, countsReturns: s.CountsReturns, releasesCount: s.ReleasesCount, returnsGoFirst: s.ReturnsGoFirst,
 		detailRules: newDetailRules(s),
 	}

@@ -74,7 +74,7 @@ func (q *Queue) listLeft(c *chunk, set uint64, why Reason, fx *Effects) {
 		if e := &c.slots[slot&slotMask]; e.pos.Transient() || q.undecided(c.seq(slot), e) {
 			set &^= 1 << slot
 		} else {
-			fx.LeftFor = append(fx.LeftFor, why)
+			fx.LeftFor, fx.LeftBy = append(fx.LeftFor, why), append(fx.LeftBy, fx.settler)
 		}
 	}
 	held := set
@@ -82,6 +82,29 @@ func (q *Queue) listLeft(c *chunk, set uint64, why Reason, fx *Effects) {
 		held = 0
 	}
 	fx.Left = q.ring.appendEntries(fx.Left, c, set, held, q.seen)
+}
+
+// listSettled is listLeft for the unacknowledged entries in some ranges.
+func (q *Queue) listSettled(rs []store.Range, why Reason, fx *Effects) {
+	q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
+		q.ring.touch(c)
+		q.listLeft(c, set, why, fx)
+	})
+}
+
+// listAcked lists the delivery of a slot that needs no acknowledgement, for a queue whose bin keeps all messages.
+func (q *Queue) listAcked(c *chunk, slot uint64, by *Consumer, fx *Effects) {
+	fx.settler = by
+	q.listLeft(c, 1<<slot, Acked, fx)
+	fx.settler = nil
+}
+
+// listHandedOver is listAcked for a message that never became an entry.
+func listHandedOver(m *Message, by *Consumer, fx *Effects) {
+	if !m.Pos.Transient() {
+		fx.Left = append(fx.Left, store.Entry{Pos: m.Pos, Size: m.Size, Deliveries: m.Deliveries, Flags: store.FlagRedelivered})
+		fx.LeftFor, fx.LeftBy = append(fx.LeftFor, Acked), append(fx.LeftBy, by)
+	}
 }
 
 // List appends the messages that the next call of Release will release to a list.

@@ -69,8 +69,10 @@ func (q *Queue) SettleAll(now int64, held []Held, how Settlement, fx *Effects) {
 	}
 	if how.Acknowledges() || len(held) == 1 {
 		for i := range held {
+			fx.settler = held[i].Consumer
 			q.credit(held[i].Consumer, q.settleAs(held[i].Ranges, how, isRelease, fx))
 		}
+		fx.settler = nil
 	} else {
 		var all []store.Range
 		for _, h := range held {
@@ -112,11 +114,12 @@ func (q *Queue) settleAs(rs []store.Range, how Settlement, isRelease bool, fx *E
 	case Discard:
 		return q.settle(rs, Rejected, fx)
 	case Take:
-		q.ring.eachUnacked(rs, func(c *chunk, set uint64) {
-			q.ring.touch(c)
-			q.listLeft(c, set, Taken, fx)
-		})
+		q.listSettled(rs, Taken, fx)
 		defer q.markUnserved()
+	case Ack:
+		if q.rules.listsAcked {
+			q.listSettled(rs, Acked, fx)
+		}
 	}
 	n = q.settle(rs, settled, fx)
 	q.counts.Acked += uint64(n)

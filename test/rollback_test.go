@@ -57,6 +57,8 @@ var sinceRelease = map[string]decision{
 	"FeatureBinKeeps": {heldBy: "FeatureBinKeeps"},
 	"Expect":          {heldBy: "FeatureBinKeeps"},
 	"bin-take":        {harmless: "a node without it has no edits, and only keeps listing a deleted queue that is back"},
+	"bin-replay":      {harmless: "it is for histories, which a node without it does not have"},
+	"search":          {harmless: "a search or an undo with a filter is refused until all nodes have it"},
 	"bin-outlook":     {harmless: "a node without it gives no outlook"},
 	"bin-facts":       {harmless: "it is asked only when all nodes have it, and the last release drops the notes of facts from its bin"},
 

@@ -25,13 +25,13 @@ const commonSettings = `Common settings of a node ("amqpd help serve" explains a
 
 // commandGroups orders the commands in the help of the root command.
 var commandGroups = []struct{ title, names string }{
-	{"Queues and messages", "status queue exchange policy shovel apply export publish consume trace undo"},
+	{"Queues and messages", "status queue exchange policy shovel apply export publish consume trace find undo"},
 	{"Operations", "events node ctl backup restore standby migrate"},
-	{"Setup", "serve config context help"},
+	{"Setup", "serve config help"},
 }
 
 // rareCommands are only named in the help of the root command, so that it fits on a screen.
-const rareCommands = "bench, check, completion, damaged, rabbitmq-server, version"
+const rareCommands = "bench, check, completion, context, damaged, rabbitmq-server, version"
 
 // printRootHelp prints the help of amqpd itself, which fits on a screen.
 func printRootHelp(root *cobra.Command) {

@@ -91,7 +91,7 @@ type targeted struct {
 
 // targetedCommands has every command that is not one of RabbitMQ's, or nil for one that talks to no node.
 var targetedCommands = map[string]*targeted{
-	"status": {}, "events": {}, "undo": {}, "trace": {}, "publish": {line: "q body"}, "consume": {line: "q"}, "apply": {line: "topology.yaml --name a"}, "export": {},
+	"status": {}, "events": {}, "undo": {}, "find": {line: "--queue q"}, "trace": {}, "publish": {line: "q body"}, "consume": {line: "q"}, "apply": {line: "topology.yaml --name a"}, "export": {},
 	"queue list": {}, "queue show": {line: "q"}, "queue declare": {line: "q"}, "queue peek": {line: "q"}, "queue count": {line: "q"},
 	"queue move": {line: "q r"}, "queue redrive": {line: "q"}, "queue discard": {line: "q --contains m"}, "queue mirror": {line: "q"},
 	"queue set": {line: "q x-max-length=1"}, "queue promote": {line: "q"}, "queue delete": {line: "q"}, "queue purge": {line: "q --yes", purges: true},

@@ -22,6 +22,9 @@ const (
 	Undefined    RemovalReason = "undefined"     // a starting node had them, but their queue no longer exists
 )
 
+// Acked is the fate of a message that a consumer has acknowledged. Only a history with bin-keeps=all has it.
+const Acked = "acked"
+
 // RemovedKind is the type of object from which a removal has taken its messages. The values are stored too.
 type RemovedKind string
 
@@ -123,6 +126,8 @@ type Undone struct {
 	// Skipped describes the definitions that are still in the bin. NeedsAccess counts the users and permissions among those.
 	Skipped     []string `json:"skipped"`
 	NeedsAccess int      `json:"needs_access"`
+	// Continued means that the undo has only continued an interrupted replay, and so has left out the messages that came since.
+	Continued bool `json:"continued"`
 	// Paused describes the links that are back, and wait to be resumed.
 	Paused []string `json:"paused"`
 	// Added is as in Removal.

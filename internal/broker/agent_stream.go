@@ -108,9 +108,16 @@ type StreamMessage struct {
 	Time   int64 // when the leader stored it, in unix ms
 }
 
-// BrowseStream returns up to count messages of a stream that this node leads, from start on. Bodies are truncated
-// to maxBody bytes unless that is negative. If they are large it returns fewer messages, but at least one.
-func (a *Agent) BrowseStream(name string, start protocol.Start, count, maxBody int) (list []StreamMessage, err error) {
+// StreamPage is a part of a stream's messages.
+type StreamPage struct {
+	Messages []StreamMessage
+	Examined int    // messages checked against the filter
+	Next     uint64 // the offset at which to go on
+}
+
+// BrowseStream returns up to count messages of a stream that this node leads and that match a filter, from start on. Bodies are
+// truncated to maxBody bytes unless that is negative. A query does a limited amount of work, so a page may be short or empty.
+func (a *Agent) BrowseStream(name string, start protocol.Start, filter MessageFilter, count, maxBody int) (page StreamPage, err error) {
 	err = a.withChannel(func(ch *channel) error {
 		r, err := ch.c.readableStream(name)
 		if err != nil {
@@ -120,31 +127,66 @@ func (a *Agent) BrowseStream(name string, start protocol.Start, count, maxBody i
 		if q == nil {
 			return r.elsewhere(0)
 		}
-		from, err := streamread.Resolve(q.led.log, start, q.led.log.Stats().NextOffset)
+		match, err := filter.compile(q.numbering(), q.vhost.hadConsumer, ch.c.batch.now)
 		if err != nil {
 			return err
 		}
-		reader, size := q.led.log.Read(from), 0
-		defer reader.Done()
-		for decoder := new(amqp10.Decoder); ; {
-			chunk, err := reader.Next()
-			if chunk == nil {
-				return err
-			}
-			for m := range (streamread.Form{Stream: name}).Messages(chunk, from, decoder) {
-				if len(list) >= count || size >= budget.Fit(getMaxBytes, 16) {
+		scan := streamScan{log: q.led.log, name: name, match: &match, end: q.led.log.Stats().NextOffset, maxBody: maxBody}
+		if scan.from, err = streamread.Resolve(q.led.log, start, scan.end); err != nil {
+			return err
+		}
+		err = scan.run(func(m *StreamMessage) bool {
+			page.Messages = append(page.Messages, *m)
+			return len(page.Messages) < count
+		})
+		page.Examined, page.Next = scan.examined, scan.from
+		return err
+	})
+	return page, err
+}
+
+// streamScan looks for the messages of a stream that match a filter.
+type streamScan struct {
+	log       *stream.Log
+	name      string
+	match     *matcher
+	from, end uint64 // the offsets that remain; end is exclusive
+	maxBody   int
+	examined  int
+}
+
+// run calls visit for the next matches, until visit returns false or the scan has done as much as one page may. It advances from.
+func (s *streamScan) run(visit func(*StreamMessage) bool) error {
+	if len(s.match.Positions) > 0 { // only the messages of queues have positions
+		s.from = s.end
+	}
+	reader, read, kept := s.log.Read(s.from), 0, 0
+	defer reader.Done()
+	for decoder := new(amqp10.Decoder); s.from < s.end; {
+		chunk, err := reader.Next()
+		if chunk == nil {
+			s.from = s.end
+			return err
+		}
+		for m := range (streamread.Form{Stream: s.name}).Messages(chunk, s.from, decoder) {
+			s.from, s.examined, read = m.Offset+1, s.examined+1, read+len(m.Header)+len(m.Body)
+			isMatch := (s.match.Redelivered == nil || *s.match.Redelivered == m.Redelivered) && s.match.content.Matches(m.Envelope, m.Header, m.Body)
+			if isMatch {
+				own := copyMessage(slices.Concat(m.Envelope, m.Header, m.Body), s.maxBody)
+				own.Redelivered, kept = m.Redelivered, kept+len(m.Header)+len(own.Body)
+				if !visit(&StreamMessage{own, m.Offset, chunk.Time()}) {
 					return nil
 				}
-				own := copyMessage(slices.Concat(m.Envelope, m.Header, m.Body), maxBody)
-				own.Redelivered, size = m.Redelivered, size+len(m.Header)+len(own.Body)
-				list = append(list, StreamMessage{own, m.Offset, chunk.Time()})
 			}
-			if decoder.Postponed() && len(list) == 0 {
-				return amqp.PreconditionFailed(0, "too many large sub-batches are being read; try again").Because(amqp.CauseBusy)
-			} else if decoder.Postponed() {
+			if s.examined >= browseMaxExamined || read >= browseMaxRead || kept >= budget.Fit(getMaxBytes, 16) {
 				return nil
 			}
 		}
-	})
-	return list, err
+		if decoder.Postponed() && s.examined == 0 {
+			return amqp.PreconditionFailed(0, "too many large sub-batches are being read; try again").Because(amqp.CauseBusy)
+		} else if decoder.Postponed() {
+			return nil
+		}
+	}
+	return nil
 }

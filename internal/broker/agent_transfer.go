@@ -445,6 +445,16 @@ func (s *transfers) forget(x *transfer) {
 	s.list = slices.DeleteFunc(s.list, func(o *transfer) bool { return o == x })
 }
 
+// dismissFiltered removes the finished transfers of a virtual host from the list, if their filter has a text that may name a person.
+func (s *transfers) dismissFiltered(vhost string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.list = slices.DeleteFunc(s.list, func(x *transfer) bool {
+		view := x.snapshot()
+		return view.Vhost == vhost && !view.Ended.IsZero() && !x.match.indexOnly
+	})
+}
+
 // stop stops all transfers and waits for their current steps.
 func (s *transfers) stop() {
 	s.mu.Lock()

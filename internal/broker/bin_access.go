@@ -21,6 +21,7 @@ type BinUser struct {
 	Who           Actor
 	Administrator bool
 	Policymaker   bool
+	Monitor       bool // the user may see the connections of others
 	// Outside means that a token or a directory grants the user's permissions. Nothing says since when, so such a user sees only
 	// its own purges and deletions.
 	Outside bool

@@ -21,13 +21,13 @@ import (
 //   - A dead letter that no queue has taken leaves when it is concluded (leaveUntaken).
 //   - A message that never became an entry comes with its bytes (leaveUnstored).
 //
-// Purges and deletions are removals of their own; see bin_keep.go and bin_deletion.go.
+// With bin-keeps=all, a queue lists its acknowledged entries too. Purges and deletions are removals of their own; see bin_keep.go and bin_deletion.go.
 
 // defaultExchangeName stands for the default exchange in the bin and in policies, as it does in permissions.
 const defaultExchangeName = "amq.default"
 
 // fatesOfReasons has the fate for each value in Effects.LeftFor.
-var fatesOfReasons = func() (fates [queue.Taken + 1]bin.Fate) {
+var fatesOfReasons = func() (fates [queue.Acked + 1]bin.Fate) {
 	for why := range fates {
 		fates[why] = bin.FateNamed(queue.Reason(why).String())
 	}
@@ -70,10 +70,11 @@ func (q *localQueue) history() *bin.Record {
 }
 
 // leave puts messages into a history, unless that is nil. The field Priority of each entry has its fate. The caller still has
-// references to the messages, and no output may be locked. queued is what their queue still has.
-func (t *batch) leave(history *bin.Record, entries []store.Entry, queued bin.Size) {
+// references to the messages, and no output may be locked. queued is what their queue still has. by is the consumer through
+// which they have left, or nil.
+func (t *batch) leave(history *bin.Record, entries []store.Entry, queued bin.Size, by *bin.Consumer) {
 	if history != nil && len(entries) > 0 {
-		t.inGroup(func(g *store.Group) { t.b.bin.Keep(g, history, entries, queued) })
+		t.inGroup(func(g *store.Group) { t.b.bin.Keep(g, history, entries, queued, by) })
 	}
 }
 
@@ -87,10 +88,31 @@ func (q *localQueue) size() bin.Size {
 // leaveEntries passes on the entries that the effects list as left. It runs before the batch logs their settlement, so a crash in
 // between leaves them in both places. REQUIRES q.mu.
 func (t *batch) leaveEntries(q *localQueue) {
-	for i, why := range t.fx.LeftFor {
-		t.fx.Left[i].Priority = uint8(fatesOfReasons[why])
+	fx, history, queued := &t.fx, q.history(), q.size()
+	for from, to := 0, 0; from < len(fx.Left); from = to {
+		why, by := fx.LeftFor[from], fx.LeftBy[from]
+		for ; to < len(fx.Left) && fx.LeftFor[to] == why && fx.LeftBy[to] == by; to++ {
+			fx.Left[to].Priority = uint8(fatesOfReasons[why])
+		}
+		if why == queue.Acked || why == queue.Taken || why == queue.Rejected {
+			consumer := t.settler(by)
+			t.leave(history, fx.Left[from:to], queued, &consumer)
+		} else {
+			t.leave(history, fx.Left[from:to], queued, nil)
+		}
 	}
-	t.leave(q.history(), t.fx.Left, q.size())
+}
+
+// settler names the client through which a message has left. Without a consumer, that is the client for which the batch works.
+func (t *batch) settler(by *queue.Consumer) bin.Consumer {
+	c, tag := t.owner, ""
+	if by != nil {
+		c, tag = by.Owner.(*consumer).ch.c, by.Tag
+	}
+	if c == nil {
+		return bin.Consumer{User: t.who.User}
+	}
+	return bin.Consumer{User: c.identity().User, Connection: c.name, Tag: tag}
 }
 
 // leaveUntaken passes on those finished dead letters that no queue has taken. The due messages of a delayed exchange are dead
@@ -110,7 +132,7 @@ func (t *batch) leaveUntaken(q *localQueue, letters []deadLetter) {
 		entries = append(entries, e)
 	}
 	if len(entries) > 0 && !q.gone { // the deletion of a queue keeps its dead letters
-		t.leave(q.history(), entries, q.size())
+		t.leave(q.history(), entries, q.size(), nil)
 	}
 }
 
@@ -132,7 +154,7 @@ func (t *batch) leaveUnstored(history *bin.Record, fate bin.Fate, msgs ...*batch
 		}
 		t.released = append(t.released, entries[i].Pos)
 	}
-	t.leave(history, entries, bin.Size{})
+	t.leave(history, entries, bin.Size{}, nil)
 	t.writtenForBin += int(size.Bodies)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"amqpd/amqp"
 	"amqpd/internal/api"
@@ -22,6 +23,8 @@ type UndoRequest struct {
 	Vhost string
 	// Access also brings back users and permissions.
 	Access bool
+	// Only chooses the messages, if it has a condition. Acknowledged messages return only if it names their fate.
+	Only Conditions
 }
 
 // Undo restores the definitions that a removal has deleted or overwritten, and puts its messages back behind those that the queue has
@@ -57,9 +60,19 @@ func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest)
 	done = resultOf(r, p)
 	done.Permissions = r.record.Permissions
 	silent := r.silentNodes()
-	request := bin.Request{ID: id, Vhost: vhost, Birth: v.Birth, To: to.To, IsPartial: silent != "" || p.IsPartial, Since: a.since[r.Vhost]}
-	for _, node := range r.Nodes {
-		b.giveBack(ctx, node, request, &done)
+	request := bin.Request{ID: id, Vhost: vhost, Birth: v.Birth, To: to.To, IsPartial: silent != "" || p.IsPartial || !to.Only.IsEmpty()}
+	request.Selection = a.selection(r, &to.Only)
+	if slices.Contains(to.Only.Fates, api.Acked) {
+		err = b.replay(ctx, r, request, &done)
+	} else {
+		request.Selection.Except = []string{api.Acked}
+		b.giveBackAll(ctx, r, request, &done)
+	}
+	if err != nil {
+		return done, err
+	}
+	if since := to.Only.Since; r.NotKept > 0 && since != 0 && since <= r.CompleteSince.UnixMilli() {
+		done.Problems = append(done.Problems, fmt.Sprintf("the history is complete only since %s, because the bin had no room for earlier messages", r.CompleteSince.Format(time.RFC3339)))
 	}
 	b.takeRestored(r, p, nil, &done)
 	if r.Kind == api.RemovedVhost {
@@ -70,6 +83,33 @@ func (b *Broker) Undo(ctx context.Context, u BinUser, id string, to UndoRequest)
 	}
 	b.auditBin(u.Who, "bin.undo", r, done.Returned, to.To)
 	return done, nil
+}
+
+// giveBackAll lets each node return its share of a removal.
+func (b *Broker) giveBackAll(ctx context.Context, r *removal, request bin.Request, done *api.Undone) {
+	for _, node := range r.Nodes {
+		b.giveBack(ctx, node, request, done)
+	}
+}
+
+// replay is giveBackAll for acknowledged messages. It returns each of them once, even if it is interrupted and repeated.
+func (b *Broker) replay(ctx context.Context, r *removal, request bin.Request, done *api.Undone) error {
+	request.Replay = bin.Replay(r.ID, &request.Selection)
+	began, _ := b.bin.Times(bin.ReplayBegun, []bin.Fact{request.Replay}) // the caller reports the silent nodes
+	request.ReplayAt, done.Continued = began[0], began[0] != 0
+	for i := 0; i < len(r.Nodes) && !done.Continued; i++ {
+		at, err := b.bin.NoteReplayOn(r.Nodes[i], bin.ReplayNote{Fact: request.Replay})
+		if err != nil {
+			return err
+		}
+		request.ReplayAt = max(request.ReplayAt, at)
+	}
+	b.giveBackAll(ctx, r, request, done)
+	if done.Left > 0 || len(done.Problems) > 0 || len(r.missing) > 0 || ctx.Err() != nil {
+		return nil
+	}
+	b.bin.EndReplay(request.Replay)
+	return nil
 }
 
 // findToUndo is find for an undo. It also checks the request, and returns the virtual host into which the removal returns.
@@ -83,6 +123,12 @@ func (a *binAccess) findToUndo(id string, to UndoRequest) (r *removal, vhost str
 	vhost = cmp.Or(to.Vhost, r.Vhost, a.b.initial.Default.Vhost)
 	_, vhostExists := a.b.state.View().Vhost(vhost)
 	switch {
+	case !to.Only.IsEmpty() && r.Kind != api.RemovedQueue && r.Kind != api.RemovedExchange:
+		err = amqp.PreconditionFailed(0, "a filter chooses among the messages of one queue or exchange, so this removal can be undone only as a whole")
+	case !to.Only.IsEmpty() && ((to.Only.Queue != "" && to.Only.Queue != r.Queue) || (to.Only.Removal != "" && to.Only.Removal != id)):
+		err = amqp.PreconditionFailed(0, "the filter names another queue or removal than that of the undo")
+	case !to.Only.IsEmpty() && a.b.checkConditions(&to.Only) != nil:
+		err = a.b.checkConditions(&to.Only)
 	case r.Reason == api.Changed && (to.To != "" || (to.Vhost != "" && to.Vhost != r.Vhost)):
 		err = amqp.PreconditionFailed(0, "definitions return to where they were, so their undo takes no other queue or virtual host")
 	case r.Reason == api.Changed:

@@ -260,6 +260,7 @@ func (b *Broker) serveNodes() {
 	b.comparisons.Serve()
 	b.table.Serve()
 	b.bin.Serve()
+	peer.Answer(b.node, serviceSearch, searchTimeout, b.searchHere)
 	b.clients.Serve()
 	b.tenants.Serve()
 	diskuse.Serve(b.node, b.localDiskUse)

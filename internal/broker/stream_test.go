@@ -283,7 +283,8 @@ func TestStream_ResetGroup(t *testing.T) {
 		}
 		dial(t, b).guest().readStream("s", 9, argGroup, "g").receives("1:b")
 		agent, _ = leader.As(Actor{User: "guest"}, "/")
-		list, err := agent.BrowseStream("s", protocol.Start{Kind: protocol.StartOffset, At: 1}, 1, -1)
+		page, err := agent.BrowseStream("s", protocol.Start{Kind: protocol.StartOffset, At: 1}, MessageFilter{}, 1, -1)
+		list := page.Messages
 		if err != nil || len(list) != 1 || list[0].Offset != 1 || string(list[0].Body) != "b" {
 			t.Fatalf("got %+v, %v", list, err)
 		}

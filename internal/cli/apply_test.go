@@ -85,8 +85,8 @@ func TestApply_AddsChangesAndPrunesAsAPolicymaker(t *testing.T) {
 	contains(t, n.applies("queues: []\n", "shop", "--prune", "--yes", "--discard"), "7 deleted")
 	id := strings.Fields(strings.Split(n.ok("undo", "--queue", "new").out, "\n")[1])[0]
 	n.ok("exchange", "declare", "orders", "--type", "topic")
-	contains(t, n.ok("undo", id, "--yes").out, "1 message and 2 definitions") // the queue and its binding
-	contains(t, n.applies("queues: []\n", "shop", "--prune"), "Nothing to change")              // the record has shrunk
+	contains(t, n.ok("undo", id, "--yes").out, "1 message and 2 definitions")      // the queue and its binding
+	contains(t, n.applies("queues: []\n", "shop", "--prune"), "Nothing to change") // the record has shrunk
 }
 
 func TestApply_RefusesABadFileBeforeAnyChange(t *testing.T) {

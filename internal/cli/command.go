@@ -25,6 +25,7 @@ func Commands() []*cobra.Command {
 		exchangeCommand(),
 		policyCommand(),
 		shovelCommand(),
+		findCommand(),
 		undoCommand(),
 		applyCommand(),
 		exportCommand(),

@@ -38,7 +38,7 @@ func TestEveryCommand_ObeysOrNamesTheCommonFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	samples := map[string]string{
-		"apply": file + " --name a --dry-run", "export": "", "undo": "",
+		"apply": file + " --name a --dry-run", "export": "", "undo": "", "find": "--queue q",
 		"status": "", "events": "--limit 1", "publish": "q body", "consume": "q --count 1 --timeout 1s", "trace": "--timeout 1",
 		"backup": archive, "restore": archive + " --dry-run --append", "migrate": "",
 		"queue list": "", "queue show": "q", "queue declare": "q", "queue peek": "q", "queue move": "q other --dry-run",

@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
 	"net/url"
@@ -193,8 +194,6 @@ func (p *queuePeek) fetch(c *call, q *queue, read pageReader) (more bool, err er
 	}
 	route, next := path("queues", c.vhost, q.Name, "browse"), "cursor"
 	switch {
-	case q.Type == "stream" && len(query) > 0:
-		return false, usageError("the messages of a stream cannot be filtered")
 	case q.Type == "stream":
 		route, next = path("stream", c.vhost, q.Name, "messages"), "offset"
 		if err := p.startQuery(query); err != nil {
@@ -218,12 +217,15 @@ func (p *queuePeek) fetch(c *call, q *queue, read pageReader) (more bool, err er
 		if err != nil {
 			return false, c.orMissing(err, queues, q.Name)
 		}
+		if q.Type == "stream" && p.filter.isSet() && n > 0 && head.Examined == 0 {
+			return false, errors.New("the stream's node runs release 0.10.0, which cannot filter a stream")
+		}
 		left -= n
 		more = !b.add(head, q.Type == "stream")
 		query.Del("timestamp")
 		query.Set(next, head.Cursor.String())
 	}
-	if !more && b.missed() > 0 {
+	if !more && q.Type != "stream" && b.missed() > 0 {
 		c.say("Warning: at least %s left the queue before the command reached them.", terminal.Counted(b.missed(), "message"))
 	}
 	return more, nil
@@ -264,21 +266,26 @@ func printBeginnings(c *call, messages []peeked) {
 
 func printWhole(c *call, messages []peeked) {
 	for i, m := range messages {
-		if i > 0 {
-			c.println("")
-		}
 		table := new(terminal.Table)
 		table.Add("Message", fmt.Sprintf("%d, %s, %s", i+1, cmp.Or(m.State, fmt.Sprint("offset ", m.Offset)), terminal.Size(m.Size)))
-		table.Add("Exchange", cmp.Or(m.Exchange, defaultExchange))
-		table.Add("Routing key", m.RoutingKey)
-		properties, _ := m.Properties.(object)
-		headers, _ := properties["headers"].(object)
-		delete(properties, "headers")
-		table.Add("Properties", cmp.Or(formatPairs(properties), "none"))
-		table.Add("Headers", cmp.Or(formatPairs(headers), "none"))
-		table.Print(c.out)
-		for line := range strings.Lines(m.body()) {
-			c.println("  %s", strings.TrimSuffix(line, "\n")) // the indent keeps a body from imitating another message
-		}
+		m.printWhole(c, table, i > 0)
+	}
+}
+
+// printWhole adds the message's fields to a table, and prints that with the body. follows means that another message has preceded it.
+func (m *peeked) printWhole(c *call, table *terminal.Table, follows bool) {
+	if follows {
+		c.println("")
+	}
+	table.Add("Exchange", cmp.Or(m.Exchange, defaultExchange))
+	table.Add("Routing key", m.RoutingKey)
+	properties, _ := m.Properties.(object)
+	headers, _ := properties["headers"].(object)
+	delete(properties, "headers")
+	table.Add("Properties", cmp.Or(formatPairs(properties), "none"))
+	table.Add("Headers", cmp.Or(formatPairs(headers), "none"))
+	table.Print(c.out)
+	for line := range strings.Lines(m.body()) {
+		c.println("  %s", strings.TrimSuffix(line, "\n")) // the indent keeps a body from imitating another message
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"os/signal"
 	"slices"
@@ -37,7 +38,11 @@ stays in the bin, unless its queue has a dead-letter exchange or you name a queu
 
 The bindings, policies, users and other definitions that one request, apply, import or restore has
 deleted or overwritten are one removal too. Its undo never overwrites a later change, and deletes
-nothing. Users and permissions return only with --access, and links return paused.`
+nothing. Users and permissions return only with --access, and links return paused.
+
+With filters, an undo brings back only the messages that match. Acknowledged messages, which the bin
+keeps under bin-keeps=all, return only with --fate acked. With --forget and filters, the command
+needs no ID: it erases the matches from every removal of the virtual host.`
 
 // undoPause is the time between two looks at the progress of an undo.
 const undoPause = 500 * time.Millisecond
@@ -45,8 +50,10 @@ const undoPause = 500 * time.Millisecond
 // undoer is amqpd undo, with its flags.
 type undoer struct {
 	consent
-	queue, to      string
+	to             string
 	forget, access bool
+	filter         searchFilter
+	conditions     url.Values // of the filter
 }
 
 func undoCommand() *cobra.Command {
@@ -59,11 +66,13 @@ func undoCommand() *cobra.Command {
   amqpd undo 3f9c2a71b0de
   amqpd undo 3f9c2a71b0de --to orders.check      # into another queue, to look first
   amqpd undo 3f9c2a71b0de --access               # with its users and permissions
-  amqpd undo 3f9c2a71b0de --forget               # erase it now`,
+  amqpd undo 3f9c2a71b0de --forget               # erase it now
+  amqpd undo 3f9c2a71b0de --fate acked --since 14:00 --until 14:20
+  amqpd undo --forget --header customer=7        # erase the matches from every bin`,
 	}
-	cmd.Flags().StringVar(&u.queue, "queue", "", "list only the removals of the queue or exchange with this `name`")
+	u.filter.addFlags(cmd)
 	cmd.Flags().StringVar(&u.to, "to", "", "put the messages into this `queue` or stream, which is declared if it is missing")
-	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal, so that nobody can undo it")
+	cmd.Flags().BoolVar(&u.forget, "forget", false, "erase the removal or the matches, so that nobody can bring them back")
 	cmd.Flags().BoolVar(&u.access, "access", false, "also bring back users and permissions")
 	newCommand(u.addFlags(cmd), u.run)
 	vhost := cmd.Flags().Lookup("vhost")
@@ -71,9 +80,15 @@ func undoCommand() *cobra.Command {
 	return cmd
 }
 
-func (u *undoer) run(c *call, args []string) error {
+func (u *undoer) run(c *call, args []string) (err error) {
+	if u.conditions, err = u.filter.conditions(c.cmd); err != nil {
+		return err
+	}
 	if err := u.checkFlags(c.cmd, args); err != nil {
 		return err
+	}
+	if len(args) == 0 && u.forget {
+		return connected(func(c *call, _ []string) error { return u.eraseMatches(c) })(c, nil)
 	}
 	if !c.cmd.Flags().Changed("vhost") { // a context must not hide a deleted virtual host, or send messages to another
 		c.vhost = ""
@@ -92,6 +107,11 @@ func (u *undoer) run(c *call, args []string) error {
 	if u.to == "" && !isRenamed && c.vhost != "" && c.vhost != r.Vhost {
 		return fmt.Errorf("the removal %s is not from the virtual host %q; leave out --vhost, or name a queue there with --to", r.ID, c.vhost)
 	}
+	if u.forget && len(u.conditions) > 0 {
+		c.vhost = cmp.Or(r.Vhost, c.vhost, "/")
+		u.conditions.Set("removal", r.ID)
+		return u.eraseMatches(c)
+	}
 	if u.forget {
 		return u.erase(c, r)
 	}
@@ -100,9 +120,12 @@ func (u *undoer) run(c *call, args []string) error {
 
 func (u *undoer) checkFlags(cmd *cobra.Command, args []string) error {
 	given := cmd.Flags().Changed
+	erasesMatches := u.forget && len(u.conditions) > 0
 	switch {
-	case len(args) == 0 && (given("to") || u.forget || u.access || u.yes || u.dryRun):
+	case len(args) == 0 && !erasesMatches && (given("to") || u.forget || u.access || u.yes || u.dryRun):
 		return usageError("ID is missing; amqpd undo without flags lists the removals with their IDs")
+	case len(args) == 0 && !erasesMatches && len(u.conditions) > len(u.conditions["queue"]):
+		return usageError("ID is missing; amqpd find with the same filters shows the matches, with the IDs of their removals")
 	case len(args) > 0 && args[0] == "":
 		return usageError("ID cannot be empty")
 	case len(args) > 0 && given("queue"):
@@ -113,8 +136,6 @@ func (u *undoer) checkFlags(cmd *cobra.Command, args []string) error {
 		return usageError("--access brings back users and permissions, so it goes neither with --forget nor with --to")
 	case given("to") && u.to == "":
 		return usageError("--to cannot be empty")
-	case given("queue") && u.queue == "":
-		return usageError("--queue cannot be empty")
 	}
 	return nil
 }
@@ -129,7 +150,7 @@ func (c *call) listBin(scope binnotes.Scope) (binnotes.Listing, error) {
 }
 
 func (u *undoer) list(c *call) error {
-	l, err := c.listBin(binnotes.Scope{Vhost: c.vhost, Queue: u.queue})
+	l, err := c.listBin(binnotes.Scope{Vhost: c.vhost, Queue: u.filter.queue})
 	if err != nil {
 		return err
 	}
@@ -147,7 +168,7 @@ func (u *undoer) list(c *call) error {
 	switch {
 	case c.json:
 		return c.printJSON(l.Removals)
-	case len(l.Removals) == 0 && c.vhost+u.queue != "":
+	case len(l.Removals) == 0 && c.vhost+u.filter.queue != "":
 		c.say("The bin has no such removals.")
 	case len(l.Removals) == 0:
 		c.say("The bin has nothing that you may read.")
@@ -260,6 +281,9 @@ func (u *undoer) undo(c *call, r *api.Removal) error {
 	if err := u.addDefinitions(c, r, &p); err != nil {
 		return err
 	}
+	if err := u.addMatches(c, r, &p); err != nil {
+		return err
+	}
 	if proceed, err := c.confirmIn(cmp.Or(c.vhost, r.Vhost), u.consent, p); !proceed {
 		return err
 	}
@@ -309,6 +333,8 @@ func (u *undoer) showSteps(c *call, r *api.Removal) error {
 func (u *undoer) plan(r *api.Removal, vhost string) plan {
 	p := plan{question: "Undo the removal?", preview: r}
 	switch {
+	case u.to == "" && (len(u.conditions) > 0 || r.Fates[api.Acked] > 0):
+		p.effects = append(p.effects, "The bin has "+binnotes.Contents(r)+".")
 	case u.to == "":
 		p.effects = append(p.effects, "This brings back "+binnotes.Contents(r)+".")
 	case r.Kind == api.RemovedStream:
@@ -358,6 +384,9 @@ func (u *undoer) request(c *call) object {
 	if u.access {
 		request["access"] = true
 	}
+	if len(u.conditions) > 0 {
+		request["filter"] = u.conditions
+	}
 	return request
 }
 
@@ -365,7 +394,10 @@ func (u *undoer) request(c *call) object {
 func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
 	ctx, stop := signal.NotifyContext(c.ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	endProgress := showUndoProgress(ctx, c, r)
+	endProgress := func() {}
+	if r.Messages > 0 && len(u.conditions) == 0 && r.Fates[api.Acked] == 0 { // otherwise the size of the removal says nothing about the undo
+		endProgress = showUndoProgress(ctx, c, r)
+	}
 	done := new(api.Undone)
 	err := c.node.Do(ctx, http.MethodPost, path("bin", r.ID, "undo"), u.request(c), done)
 	endProgress()
@@ -385,9 +417,6 @@ func (u *undoer) send(c *call, r *api.Removal) (*api.Undone, error) {
 
 // showUndoProgress follows how a removal shrinks, until end is called.
 func showUndoProgress(ctx context.Context, c *call, r *api.Removal) (end func()) {
-	if r.Messages == 0 {
-		return func() {}
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	bar, ended := terminal.NewSteps(c.errOut, "Undoing", "message"), make(chan struct{})
 	look := func(ctx context.Context) {
@@ -426,6 +455,9 @@ func showUndoProgress(ctx context.Context, c *call, r *api.Removal) (end func())
 func noteUndone(c *call, r *api.Removal, done *api.Undone) {
 	if done.Expired > 0 {
 		c.say("The TTL of %s had run out, so the queue has dead-lettered them at once.", terminal.Counted(done.Expired, "message"))
+	}
+	if done.Continued {
+		c.say("This has continued an interrupted replay with the same filters, so it has left out what was acknowledged since that began.")
 	}
 	if done.RolledBack > 0 {
 		c.say("The undo has dropped %s whose rollback was confirmed meanwhile.", terminal.Counted(done.RolledBack, "message"))

@@ -114,7 +114,7 @@ type Settings struct {
 	HAMinInSync         int
 
 	Health   string // HealthRelaxed, HealthStrict or ""
-	BinKeeps string // KeepsDropped, KeepsNothing or ""
+	BinKeeps string // KeepsDropped, KeepsAll, KeepsNothing or ""
 
 	InitialGroupSize int // replicas of a new quorum queue or stream; 0: not set
 	TargetGroupSize  int // replicas that a quorum queue grows to; 0: not set

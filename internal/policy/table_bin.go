@@ -14,16 +14,17 @@ const BinKeepsKey = "bin-keeps"
 // The values of BinKeepsKey.
 const (
 	KeepsDropped = "dropped"
+	KeepsAll     = "all"
 	KeepsNothing = "nothing"
 )
 
 var binKeepsRow = Row{
 	Key: BinKeepsKey, On: OnPolicy,
-	Doc: "With nothing, the bin keeps no message of the queue or exchange. The default is dropped. " +
+	Doc: "With all, the bin also keeps the messages that consumers have acknowledged. With nothing, it keeps no message of the queue or exchange. The default is dropped. " +
 		"The highest matching policy that has this key decides it, and a policy with no other key hides no other policy.",
 	Arg:     Check{Form: FormNone},
-	Policy:  word("invalid", KeepsDropped, KeepsNothing),
-	Invalid: `bin-keeps must be "dropped" or "nothing", got {v}`, Group: GroupPlain, Operator: PolicyWins,
+	Policy:  word("invalid", KeepsDropped, KeepsAll, KeepsNothing),
+	Invalid: `bin-keeps must be "dropped", "all" or "nothing", got {v}`, Group: GroupPlain, Operator: PolicyWins,
 	Kinds: [kinds]Use{Classic: {Policy: PolicyWins}, Quorum: {Policy: PolicyWins}, Stream: {Policy: PolicyWins}},
 	Set:   text(func(s *Settings, v string) { s.BinKeeps = v }),
 }

@@ -33,6 +33,8 @@ type Host interface {
 	// FillStream adds a block to a stream that this node leads, if the stream is in the state that the step expects. It waits until
 	// the block is as safe as a confirmed message. For a step without a block it only returns the state.
 	FillStream(step StreamStep) StreamState
+	// Compile prepares Selection.Content for the messages of a virtual host.
+	Compile(vhost string, content []byte) (Matcher, error)
 	// ReturnRetained copies the retained messages of a deleted virtual host to the one of a target, and returns their number.
 	ReturnRetained(deleted Tenant, to Target) (int64, error)
 	// OpenStream ends the hold that the undo of a removal has on a stream.
@@ -226,6 +228,7 @@ func (b *Bin) erasePart(p *part) {
 	for _, k := range blocks {
 		b.takeFrom(p, k, everyEntry)
 	}
+	b.dropConsumers(p)
 	b.mu.Lock()
 	record, notes := p.stored, []uint64{p.doubt.note, p.cut.note, p.fullest.note}
 	p.stored, p.doubt, p.cut, p.fullest = store.Entry{}, doubt{}, mark{}, mark{}

@@ -73,18 +73,6 @@ func (p *part) blocksFrom(seq uint64) []*block {
 	return p.blocks[first:]
 }
 
-// messagesUpTo returns the number of the part's messages whose sequence numbers are at most seq. REQUIRES Bin.mu.
-func (p *part) messagesUpTo(seq uint64) (n int64) {
-	later := p.blocksFrom(seq + 1)
-	for _, k := range p.blocks[:len(p.blocks)-len(later)] {
-		n += k.used.messages
-	}
-	if len(later) > 0 {
-		n += int64(slices.IndexFunc(later[0].unpack(nil), func(e store.Entry) bool { return e.Seq > seq }))
-	}
-	return n
-}
-
 func everyEntry(*store.Entry) bool { return true }
 
 // takeFrom removes the chosen entries from a block, settles them and releases their references. Every message leaves the bin in

@@ -95,7 +95,7 @@ func (b *Bin) enforce() {
 
 // expire drops the removals, messages and facts whose time is over, and the transient messages during a memory alarm.
 func (b *Bin) expire(now int64) {
-	var expired, ageing, inMemory []*removal
+	var expired, ageing, inMemory, withConsumers []*removal
 	b.mu.Lock()
 	bounds := b.bounds
 	before := now - bounds.Time
@@ -103,6 +103,9 @@ func (b *Bin) expire(now int64) {
 		p := x.parts[0]
 		if p.isHistory() {
 			b.tidy(p, before)
+		}
+		if p.unusedConsumers() > 0 {
+			withConsumers = append(withConsumers, x)
 		}
 		switch {
 		case bounds.Time == 0 || (x.last <= before && !x.isBeingUndone(now)) || x.isSpent():
@@ -124,6 +127,9 @@ func (b *Bin) expire(now int64) {
 	for _, x := range sorted(inMemory) {
 		b.dropTransient(x)
 		b.dropIfSpent(x)
+	}
+	for _, x := range sorted(withConsumers) {
+		b.dropConsumers(x.parts[0])
 	}
 	b.forgetFacts(before)
 }

@@ -29,6 +29,7 @@
 //	                                                      └─► Run evicts it, for its age or for room (evict.go)
 //
 // Keep adds to a history at any time. Its messages leave in the same three ways, but Run drops only the oldest (cut.go).
+// A Selection (select.go) chooses the messages that an undo returns, and those that Search lists or erases.
 // room.go says how much of the disk the bin may use.
 //
 // Only the queue's leader keeps a removal, and nothing replicates the bin. So each message has one owner, and an undo needs

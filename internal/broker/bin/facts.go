@@ -24,6 +24,8 @@ const (
 	UserCreated
 	// UserDeleted is the deletion of a user with a password hash. A user who comes with the same hash is that user again.
 	UserDeleted
+	// ReplayBegun is a replay of acknowledged messages that is not complete yet.
+	ReplayBegun
 )
 
 // maxFacts bounds the facts of one kind. Beyond that, the oldest are forgotten early.

@@ -3,15 +3,30 @@ package bin
 import (
 	"slices"
 
+	"amqpd/internal/api"
 	"amqpd/internal/broker/stats/undelivered"
 )
 
-// Fate says how a message has left the broker without a consumer's acknowledgement.
+// Fate says how a message has left the broker.
 type Fate uint8
 
-// fateNames has the labels of amqpd_messages_dropped_total, and "taken". A fate is stored as its index, so the list only grows.
+// fateNames has the labels of amqpd_messages_dropped_total, "taken" and "acked". A fate is stored as its index, so the list only grows.
 var fateNames = [...]string{
 	"dropped", "expired", "maxlen", "rejected", "delivery_limit", "duplicate", "taken", "unroutable", "no_exchange", "cycle", "missed_queue",
+	api.Acked,
+}
+
+// FateNames returns the names of all fates of a history, and the reasons of the other removals that have messages.
+func FateNames() []string {
+	return append(slices.Clone(fateNames[:]), string(api.Purged), string(api.Discarded), string(api.Deleted), string(api.Undefined), string(api.LimitLowered), string(api.DeadLetters))
+}
+
+// String returns the fate's label. A fate that a later release has stored counts as the zero fate.
+func (f Fate) String() string {
+	if int(f) >= len(fateNames) {
+		return fateNames[0]
+	}
+	return fateNames[f]
 }
 
 // FateNamed returns the fate with a label. A label that has no number yet gets the zero fate, which is kept like any other.

@@ -68,10 +68,13 @@ type Request struct {
 	Birth uint64
 	To    string // the queue that gets the messages, or "" for those that they came from
 	From  Cursor
-	// Since is the time up to which the messages of a history are hidden from the user.
-	Since int64
-	// IsPartial means that a node which did not answer may have more of the removal. The definitions then stay in the bin, because
-	// only they know the queues of that node's messages.
+	// Selection chooses the messages. A node of the last release would ignore it, but has no histories and gets no conditions.
+	Selection Selection
+	// Replay is set for a replay of acknowledged messages, and ReplayAt is when that began; see replay.go.
+	Replay   Fact
+	ReplayAt int64
+	// IsPartial means that the undo is not for the whole removal, for example because a node which did not answer may have more.
+	// The definitions then stay in the bin, because only they know the queues of the other messages.
 	IsPartial bool
 }
 
@@ -109,14 +112,22 @@ func (b *Bin) GiveBack(r Request) (result Progress) {
 		b.mu.Unlock()
 		return Progress{Done: true, Problems: []string{leftMeanwhile}}
 	}
-	x.undos++
+	bound := b.replayBound(r.Replay)
+	if bound == 0 && r.ReplayAt != 0 { // the node had no share then, or did not answer
+		r.Selection.Until = min(cmp.Or(r.Selection.Until, r.ReplayAt), r.ReplayAt)
+	}
 	result.Next = r.From
-	result.Next.Before = cmp.Or(r.From.Before, b.next)
+	result.Next.Before = cmp.Or(r.From.Before, bound, b.next)
+	x.undos++
 	b.mu.Unlock()
 	x.undoing.Lock()
 	defer x.undoing.Unlock()
-	u := undo{b: b, request: r, result: &result, reader: b.store.NewReader(), deadline: time.Now().Add(callTime)}
-	for {
+	selector, err := b.newSelector(r.Selection, r.Vhost, result.Next.Before)
+	if err != nil {
+		result.Done, result.Problems = true, []string{err.Error()}
+	}
+	u := undo{b: b, request: r, selector: selector, result: &result, reader: b.store.NewReader(), deadline: time.Now().Add(callTime)}
+	for !result.Done {
 		b.mu.Lock()
 		parts := x.parts
 		b.mu.Unlock()
@@ -143,6 +154,7 @@ func (b *Bin) GiveBack(r Request) (result Progress) {
 type undo struct {
 	b        *Bin
 	request  Request
+	selector *selector
 	result   *Progress
 	reader   *store.Reader
 	deadline time.Time
@@ -163,20 +175,26 @@ func (u *undo) giveBack(p *part) bool {
 		}
 	}
 	for progressed := time.Now(); ; {
-		entries, isFilling := u.peek(p)
-		outcome := Outcome{}
-		if len(entries) > 0 {
-			outcome = u.step(p, entries)
+		cursor := &u.result.Next.LastExpired
+		began, outcome := *cursor, Outcome{}
+		b.mu.Lock()
+		isFilling := p.isFilling() && !p.of.dropped
+		b.mu.Unlock()
+		w := b.windowAfter(p, u.selector, began)
+		if len(w.entries) > 0 {
+			outcome = u.step(p, &w)
+		} else {
+			*cursor = w.upTo
 		}
-		isStalled := outcome.Stored == 0 && (time.Since(progressed) >= stallTimeout || b.node.Context().Err() != nil)
+		isStalled := *cursor == began && (time.Since(progressed) >= stallTimeout || b.node.Context().Err() != nil)
 		switch {
-		case outcome.Unknown || (isStalled && len(entries) > 0):
+		case outcome.Unknown || (isStalled && len(w.entries) > 0):
 			u.giveUp(p, outcome.Problem)
 			return true
-		case len(entries) == 0 && (isStalled || !isFilling): // a deleted queue may add messages for as long as it owes dead letters
+		case len(w.entries) == 0 && w.isLast && (isStalled || !isFilling): // a deleted queue may add messages for as long as it owes dead letters
 			u.finish(p)
 			return true
-		case outcome.Stored == 0:
+		case *cursor == began:
 			b.node.Sleep(retryPause)
 		case time.Now().After(u.deadline):
 			return false
@@ -195,10 +213,17 @@ func (p *part) adviceOnExpired() string {
 	return fmt.Sprintf("their TTL has run out, so queue '%s' would drop them: %s", p.Name, remedy)
 }
 
+// giveUp ends the undo of a part, and counts the chosen messages that the undo has not reached.
 func (u *undo) giveUp(p *part, problem string) {
 	u.b.mu.Lock()
-	defer u.b.mu.Unlock()
-	u.result.Left += p.used.messages - u.hidden(p)
+	u.result.Left += p.used.inFiles
+	u.b.mu.Unlock()
+	for w := (window{upTo: u.result.Next.LastExpired}); !w.isLast; {
+		w = u.b.windowAfter(p, u.selector, w.upTo)
+		chosen, _ := u.selector.matching(u.reader, w.entries) // the count is then too low, but the undo has failed anyway
+		u.result.Left += int64(len(chosen))
+		u.b.store.ReleaseAll(positionsOf(w.entries))
+	}
 	u.report(problem)
 }
 
@@ -219,16 +244,7 @@ func (u *undo) finish(p *part) {
 	if p.of.dropped {
 		u.report(leftMeanwhile)
 	}
-	u.result.Left += max(p.messagesUpTo(u.result.Next.LastExpired)-u.hidden(p), 0)
 	p.isClosed = false
-}
-
-// hidden returns the number of a part's messages that the user may not see. They are its oldest. REQUIRES Bin.mu.
-func (u *undo) hidden(p *part) int64 {
-	if !p.isHistory() {
-		return 0
-	}
-	return p.used.messages - p.usedSince(u.request.Since).messages
 }
 
 // target returns where the undo puts a part's messages.
@@ -260,87 +276,69 @@ func (u *undo) staying(p *part) (stays func(*store.Entry) bool, advice string) {
 	return func(*store.Entry) bool { return false }, ""
 }
 
-// candidates returns the entries that the next step may return, oldest first. It passes over those that stay, and reports whether
-// there were any. REQUIRES Bin.mu.
-func (u *undo) candidates(p *part, stays func(*store.Entry) bool) (entries []store.Entry, hasPassed bool) {
-	cursor := &u.result.Next
-	isHidden := func(leftAt int64) bool { return p.isHistory() && leftAt <= u.request.Since }
-	var unpacked []store.Entry
-	for _, k := range p.blocksFrom(cursor.LastExpired + 1) {
-		if len(entries) >= stepMessages {
-			break
-		}
-		if isHidden(k.at) {
-			continue
-		}
-		unpacked = k.unpack(unpacked[:0])
-		for i := range unpacked {
-			switch e := &unpacked[i]; {
-			case p.isHistory() && e.Seq >= cursor.Before:
-				return entries, hasPassed
-			case e.Seq <= cursor.LastExpired || isHidden(e.Expiry):
-			case !stays(e):
-				entries = append(entries, *e)
-			case len(entries) == 0:
-				cursor.LastExpired, hasPassed = e.Seq, true
-			default:
-				hasPassed = true
-			}
-		}
-	}
-	return entries, hasPassed
-}
-
-// peek returns the entries for the next step, each with a reference for the caller.
-func (u *undo) peek(p *part) (entries []store.Entry, isFilling bool) {
-	b := u.b
-	stays, advice := u.staying(p)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	entries, hasPassed := u.candidates(p, stays)
-	if hasPassed {
-		u.report(advice)
-	}
-	n, size := 0, 0
-	for ; n < min(len(entries), stepMessages) && size < stepBytes; n++ {
-		e := &entries[n]
-		if e.Seq <= p.doubt.upTo || p.mayBeElsewhere() {
-			e.Flags |= store.FlagRedelivered
-		}
-		size += int(e.Size)
-	}
-	b.store.RetainAll(positionsOf(entries[:n]))
-	return entries[:n], p.isFilling() && !p.of.dropped
-}
-
-// step returns some of a part's oldest entries, and releases the references of peek. In the result, Stored counts the entries
-// that the undo has dealt with.
-func (u *undo) step(p *part, entries []store.Entry) Outcome {
-	b := u.b
-	defer b.store.ReleaseAll(positionsOf(entries))
-	to := u.target(p)
-	leader, err := b.host.LeaderOf(to)
+// step returns the chosen messages of a window, as far as their target takes them, and advances the cursor. It releases the
+// window's references.
+func (u *undo) step(p *part, w *window) Outcome {
+	b, result := u.b, u.result
+	defer b.store.ReleaseAll(positionsOf(w.entries))
+	chosen, err := u.selector.matching(u.reader, w.entries)
 	if err != nil {
 		return Outcome{Problem: err.Error()}
 	}
-	all, last := len(entries), entries[len(entries)-1].Seq
-	entries = u.withoutRolledBack(p, entries)
-	if len(entries) == 0 {
-		u.result.Next.LastExpired = last
-		return Outcome{Stored: all}
+	stays, advice := u.staying(p)
+	entries := slices.DeleteFunc(slices.Clone(chosen), func(e store.Entry) bool { return stays(&e) })
+	if len(entries) < len(chosen) {
+		u.report(advice)
 	}
+	entries, rolledBack := u.withoutRolledBack(p, entries)
+	var outcome Outcome
+	var taken int
+	if len(entries) > 0 {
+		outcome, taken = u.offer(p, entries)
+	}
+	cursor := w.upTo
+	if outcome.Stored < len(entries) {
+		cursor = entries[outcome.Stored].Seq - 1
+	}
+	for _, e := range chosen {
+		if _, isDropped := slices.BinarySearch(rolledBack, e.Seq); e.Seq <= cursor && !isDropped {
+			result.Left++
+		}
+	}
+	result.Left -= int64(taken)
+	result.Next.LastExpired = cursor
+	return outcome
+}
+
+// offer passes some entries to their target. In the outcome, Stored counts the entries that the undo has dealt with. taken is the
+// number of those that have left the bin.
+func (u *undo) offer(p *part, entries []store.Entry) (outcome Outcome, taken int) {
+	b, to := u.b, u.target(p)
+	leader, err := b.host.LeaderOf(to)
+	if err != nil {
+		return Outcome{Problem: err.Error()}, 0
+	}
+	b.mu.Lock()
+	for i := range entries {
+		if e := &entries[i]; e.Seq <= p.doubt.upTo || p.mayBeElsewhere() {
+			e.Flags |= store.FlagRedelivered
+		}
+		entries[i].Due = max(entries[i].Due, 0) // see referTo
+	}
+	b.mu.Unlock()
 	list, err := u.read(p, entries)
 	if len(list) == 0 && err != nil {
-		return u.skipIfDamaged(p, entries[0], err)
+		outcome = u.skipIfDamaged(p, entries[0], err)
+		return outcome, outcome.Stored
 	}
 	earlier := b.setDoubt(p, entries[len(list)-1].Seq)
 	b.store.Wait(b.store.End())
-	outcome := b.returnTo(leader, to, list)
+	outcome = b.returnTo(leader, to, list)
 	u.conclude(p, entries[:outcome.Stored], list, outcome)
 	if !outcome.Unknown {
 		b.replaceDoubt(p, earlier)
 	}
-	return outcome
+	return outcome, outcome.Stored - len(outcome.Skipped)
 }
 
 // conclude counts the entries that their target has dealt with, and takes those out of the bin that the target has taken.
@@ -348,7 +346,6 @@ func (u *undo) conclude(p *part, entries []store.Entry, list []archive.Message, 
 	now, isQueue := u.b.host.Now(), u.target(p).Kind == api.RemovedQueue
 	var returned []store.Entry
 	for i, e := range entries {
-		u.result.Next.LastExpired = e.Seq
 		if _, isSkipped := slices.BinarySearch(outcome.Skipped, i); isSkipped {
 			continue
 		}
@@ -369,8 +366,9 @@ func (u *undo) conclude(p *part, entries []store.Entry, list []archive.Message, 
 }
 
 // withoutRolledBack returns the entries that may go back. It drops the undecided messages whose rollback was confirmed since
-// they left their queue. If a node does not answer, it may know of a rollback, so all undecided messages stay in the bin.
-func (u *undo) withoutRolledBack(p *part, entries []store.Entry) (rest []store.Entry) {
+// they left their queue, and returns their numbers too. If a node does not answer, it may know of a rollback, so all undecided
+// messages stay in the bin.
+func (u *undo) withoutRolledBack(p *part, entries []store.Entry) (rest []store.Entry, dropped []uint64) {
 	var facts []Fact
 	for _, e := range entries {
 		if isUndecided(&e) {
@@ -378,7 +376,7 @@ func (u *undo) withoutRolledBack(p *part, entries []store.Entry) (rest []store.E
 		}
 	}
 	if len(facts) == 0 {
-		return entries
+		return entries, nil
 	}
 	times, missing := u.b.Times(RolledBack, facts)
 	var rolledBack []store.Entry
@@ -389,7 +387,7 @@ func (u *undo) withoutRolledBack(p *part, entries []store.Entry) (rest []store.E
 		}
 		switch {
 		case times[0] >= p.At:
-			rolledBack = append(rolledBack, e)
+			rolledBack, dropped = append(rolledBack, e), append(dropped, e.Seq)
 		case len(missing) > 0:
 			u.report(fmt.Sprintf("%s did not answer, and may know that undecided messages were rolled back: repeat this when all nodes are back", strings.Join(missing, " and ")))
 		default:
@@ -399,7 +397,7 @@ func (u *undo) withoutRolledBack(p *part, entries []store.Entry) (rest []store.E
 	}
 	u.result.RolledBack += int64(len(rolledBack))
 	u.b.take(p, rolledBack)
-	return rest
+	return rest, dropped
 }
 
 func isUndecided(e *store.Entry) bool {

@@ -1,13 +1,15 @@
 package bin
 
 import (
+	"cmp"
 	"slices"
 
 	"amqpd/internal/api"
 	"amqpd/store"
 )
 
-// All messages that one queue or exchange drops form its history. A history is a removal with one part, which grows at one end and
+// All messages that one queue or exchange drops form its history. With bin-keeps=all, the acknowledged ones are there too.
+// A history is a removal with one part, which grows at one end and
 // ages at the other, and which outlives its queue. Drops often come one at a time, so the last block stays open for more, and each
 // entry says for itself where it belongs (log.go).
 //
@@ -27,6 +29,8 @@ type history struct {
 	// isClosed means that an exchange's history was cut, and takes nothing until some of its messages age or are undone.
 	isClosed bool
 	crashAt  int64 // when a start last found that the node had crashed, or 0
+
+	consumers consumers
 }
 
 // HistoryID returns the ID of the history of the queue or exchange that a record names. It is the same on all nodes.
@@ -51,7 +55,8 @@ func (b *Bin) historyFor(r *Record, now int64) *part {
 
 // Keep adds messages to a history, and overwrites the slice. The field Priority of each entry has its Fate. The messages must be in
 // the log. The caller must hold a reference to each, and still has that afterwards. queued is what the queue has besides them.
-func (b *Bin) Keep(g *store.Group, r *Record, entries []store.Entry, queued Size) {
+// by is the consumer through which all of them have left, or nil.
+func (b *Bin) Keep(g *store.Group, r *Record, entries []store.Entry, queued Size, by *Consumer) {
 	now := b.host.Now()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -65,9 +70,13 @@ func (b *Bin) Keep(g *store.Group, r *Record, entries []store.Entry, queued Size
 	}
 	b.writeRecord(g, p)
 	now = max(now, p.of.last) // the entries of a history are in the order of their times
+	var consumer int64
+	if by != nil {
+		consumer = b.referTo(g, p, by, now)
+	}
 	for i := range entries {
 		e := &entries[i]
-		e.Seq, e.Group, e.About, e.Expiry = b.number(), 0, p.stored.Seq, now
+		e.Seq, e.Group, e.About, e.Expiry, e.Due = b.number(), 0, p.stored.Seq, now, cmp.Or(consumer, e.Due)
 		queued.Messages++
 		queued.Bodies += int64(e.Size)
 	}

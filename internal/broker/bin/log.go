@@ -16,7 +16,8 @@ import (
 //
 //	entry    Group        About          other fields
 //	message  0                           those that it had in its queue
-//	dropped  0            the record     of a history, which has no block notes: Expiry is when it left, and Priority its fate
+//	dropped  0            the record     of a history, which has no block notes: Expiry is when it left, Priority its fate, and -Due its consumer
+//	consumer consumerEntry the record    its message is the Consumer as JSON; Expiry is its time
 //	record   recordEntry                 its message is the Record as JSON
 //	edits    editsEntry                  the same for a part with edits, which has no other entries
 //	block    blockNote    the record     the next Due numbers are the block's messages; Expiry is the time of the block
@@ -39,6 +40,7 @@ const (
 	cutNote
 	fullestNote
 	editsEntry
+	consumerEntry
 )
 
 // storeQueue is the bin's queue in the store. It is neither a queue's ID nor a replica's number, nor that of the retained messages.
@@ -140,6 +142,8 @@ func (l *loader) load(some []store.Entry) {
 			l.loadRecord(e)
 		case e.Group == 0 && !e.Note() && p != nil && p.isHistory():
 			l.b.extend(p, []store.Entry{e})
+		case e.Group == consumerEntry && p != nil:
+			l.loadConsumer(p, e)
 		case e.Group == cutNote && p != nil:
 			p.cut = markOf(e)
 		case e.Group == fullestNote && p != nil:
@@ -161,11 +165,7 @@ func (l *loader) load(some []store.Entry) {
 // loadRecord starts a part. Without its record nobody could tell whose the messages are, so the part is dropped then.
 func (l *loader) loadRecord(e store.Entry) {
 	var r Record
-	text, err := l.reader.ReadRetrying(e.Pos)
-	if err == nil {
-		err = json.Unmarshal(text, &r)
-	}
-	if err != nil {
+	if err := l.decode(e, &r); err != nil {
 		l.b.node.Log().Error("a removal in the bin cannot be read, so it cannot be undone", slog.Any("error", err))
 		l.drop(e)
 		return
@@ -175,6 +175,24 @@ func (l *loader) loadRecord(e store.Entry) {
 		l.drop(p.stored)
 	}
 	p.stored, l.parts[e.Seq] = e, p
+}
+
+// loadConsumer adds a consumer to a history. If its entry is damaged, its messages only lack its names.
+func (l *loader) loadConsumer(p *part, e store.Entry) {
+	var c Consumer
+	if l.decode(e, &c) != nil {
+		l.drop(e)
+		return
+	}
+	l.b.addConsumer(p, c, e)
+}
+
+func (l *loader) decode(e store.Entry, into any) error {
+	text, err := l.reader.ReadRetrying(e.Pos)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
 }
 
 func (l *loader) endBlock() {

@@ -19,6 +19,7 @@ const (
 	serviceFacts    = "bin-facts"
 	serviceOutlook  = "bin-outlook"
 	serviceTake     = "bin-take"
+	serviceReplay   = "bin-replay"
 
 	listTimeout = 5 * time.Second
 	// workTimeout covers one step with the largest message, on a slow disk.
@@ -41,6 +42,7 @@ func (b *Bin) Serve() {
 	peer.Answer(b.node, serviceOutlook, listTimeout, b.host.Outlook)
 	peer.Answer(b.node, serviceForget, workTimeout, b.Forget)
 	peer.Answer(b.node, serviceTake, workTimeout, b.Take)
+	peer.Answer(b.node, serviceReplay, workTimeout, b.NoteReplay)
 }
 
 // Shares returns the shares that all nodes have for a query, by node name. missing names the nodes that did not answer.
@@ -67,6 +69,20 @@ func (b *Bin) ForgetOn(node, id string) (messages int64, err error) {
 func (b *Bin) TakeOn(node string, t Taking) error {
 	_, err := askNamed(b, node, serviceTake, t, b.Take)
 	return err
+}
+
+// NoteReplayOn is NoteReplay on the node with a name.
+func (b *Bin) NoteReplayOn(node string, n ReplayNote) (at int64, err error) {
+	return askNamed(b, node, serviceReplay, n, b.NoteReplay)
+}
+
+// EndReplay makes all nodes forget the beginning of a replay. A node that does not answer only makes the next such replay continue this one.
+func (b *Bin) EndReplay(fact Fact) {
+	note := ReplayNote{Fact: fact, Ends: true}
+	b.NoteReplay(note)
+	if !b.node.Single() {
+		peer.AskAll[int64](b.node, serviceReplay, listTimeout, note)
+	}
 }
 
 // askNamed calls a service of another node, or its function if the name is this node's.

@@ -139,6 +139,7 @@ var requests = map[string]string{
 	"POST /api/restore/sessions/{vhost}":                          `$name`,
 	"POST /api/backup/increment":                                  `{"budget":1,"exclude":"$pattern","held":{"$name":{}}}`,
 	"PUT /api/standbys/{id}":                                      `{"name":"$name","exclude":"$pattern"}`,
+	"POST /api/bin/forget/{vhost}":                                `{"filter":{"body":"$name"}}`,
 	"POST /api/bin/{id}/preview":                                  `{"vhost":"$name","to":"$name"}`,
 	"POST /api/bin/{id}/undo":                                     `{"vhost":"$name","to":"$name"}`,
 	"PUT /api/closed":                                             `{"reason":$deep}`, // never valid, because closing would end the client that watches the node
