@@ -50,7 +50,7 @@ func TestBin_ListsUndoesAndForgets(t *testing.T) {
 	for _, body := range []string{`{"to":""}`, `{"to":null}`, `{"queue":"c"}`, `[1]`} {
 		n.wantPart(400, "bad_request", "POST", first+"/undo", body)
 	}
-	n.want(200, `{"returned":1,"expired":0,"damaged":0,"declared":0,"retained":0,"rolled_back":0,"duplicates":0,"duplicate_keys":[],"left":0,"problems":[],"skipped":[],"needs_access":0,"paused":[],"added":[],"permissions":[]}`,
+	n.want(200, `{"returned":1,"expired":0,"damaged":0,"declared":0,"retained":0,"rolled_back":0,"duplicates":0,"duplicate_keys":[],"left":0,"problems":[],"skipped":[],"needs_access":0,"continued":false,"paused":[],"added":[],"permissions":[]}`,
 		"POST", first+"/undo", "", header("Content-Type", ""))
 	n.wantPart(404, "no removal", "POST", first+"/undo", "")
 	n.want(200, "[]", "GET", "/api/bin?queue=a", "")
@@ -112,4 +112,26 @@ func TestBin_HealthSaysThatDeadLettersGoThere(t *testing.T) {
 			t.Errorf("the missing nodes are %q", got)
 		}
 	})
+}
+
+// A condition that was ignored would undo or erase more than was meant.
+func TestBin_ObeysOrRefusesEveryCondition(t *testing.T) {
+	t.Parallel()
+	n := newNodeWith(t, withBin)
+	path := n.purged("q")
+	for query, body := range map[string]string{"?body=other": "", "": `{"filter":{"body":"other"}}`, "?fate=purged": `{"message_id":"other"}`} {
+		n.wantPart(200, `"returned":0`, "POST", path+"/undo"+query, body, header("Content-Type", "application/json"))
+		n.wantPart(200, `"erased":0`, "DELETE", path+query, body)
+		n.wantPart(200, `"erased":0`, "POST", "/api/bin/forget/%2F"+query, body, header("Content-Type", "application/json"))
+	}
+	for _, bad := range [][2]string{{"?bdy=x", "{}"}, {"?body=", "{}"}, {"", `{"filter":{}}`}, {"", `{"filter":null}`}, {"", `{"filter":{"fate":null}}`}, {"", `{"since":"never"}`}} {
+		n.wantPart(400, "bad_request", "POST", path+"/undo"+bad[0], bad[1])
+		n.wantPart(400, "bad_request", "DELETE", path+bad[0], bad[1])
+	}
+	n.wantPart(400, "at least one condition", "POST", "/api/bin/forget/%2F", "{}")
+	n.wantPart(400, "cursor", "GET", "/api/find/%2F?cursor=x", "")
+	n.wantPart(404, "does not exist", "GET", "/api/find/other", "")
+	n.wantPart(200, `"place":"bin","queue":"q","removal":"`+strings.TrimPrefix(path, "/api/bin/")+`","fate":"purged","left_at":`, "GET", "/api/find/%2F?body=m&queue=", "")
+	n.wantPart(200, `"erased":1`, "DELETE", path+"?body=m", "")
+	n.wantPart(200, `"messages":[]`, "GET", "/api/find/%2F", "")
 }

@@ -87,7 +87,7 @@ func nodeForExamples(t *testing.T, r route) (n *fixture, path string) {
 		"bindings":[{"vhost":"/","source":"events","destination":"orders","routing_key":"k"}]}`)
 	queue, exchange, name := "orders", "events", "n"
 	switch {
-	case strings.HasPrefix(r.path, "/api/bin/"):
+	case strings.HasPrefix(r.path, "/api/bin/{id}"):
 		return n, strings.Replace(r.path, "/api/bin/{id}", n.purged("mistake"), 1)
 	case strings.HasPrefix(r.path, "/api/stream/"):
 		queue = "log"

@@ -40,6 +40,7 @@ var rights = []struct{ who, method, path, body string }{
 	{tenants + " reader writer configurer outsider", "POST", "/bin/none/undo", ""}, // see TestBin_Rights
 	{tenants + " reader writer configurer outsider", "DELETE", "/bin/none", ""},
 	{tenants + " reader writer configurer outsider", "POST", "/bin/none/preview", ""},
+	{tenants + " reader writer configurer", "POST", "/bin/forget/%2F", `{"filter":{"body":"none"}}`},
 
 	{configurers, "PUT", "/exchanges/%2F/new", `{"type":"direct"}`},
 	{configurers, "POST", "/preview/exchanges/%2F/x/deletion", ""},

@@ -41,6 +41,9 @@ func TestHistories(t *testing.T) {
 		})
 	}
 	t.Run("replay", replayHistory)
+	t.Run("search", searchAndReplay)
+	t.Run("cold", searchColdBacklog)
+	t.Run("all", rateWithAll)
 }
 
 var dropsAtOnce = amqp.Table{{Key: "x-max-length", Value: amqp.Long(0)}}

@@ -81,7 +81,7 @@ func (t *traffic) mayBeUnkept(m *message) bool {
 	return isInterrupted || m.sent <= w.bins.unsureAt+aftermath || w.cameAfter(losesDisk|leaves, m.sent)
 }
 
-// undoing has a backlog that the operator purges, discards and deletes.
+// undoing has a backlog that the operator purges, discards and deletes. The operator also replays what was acknowledged.
 func undoing(t *traffic) {
 	w := t.w
 	definition := object{"durable": true, "arguments": w.queueArguments(t.kind, t.arguments)}
@@ -90,7 +90,9 @@ func undoing(t *traffic) {
 	go func() {
 		for time.Sleep(3 * time.Second); !w.ending; time.Sleep(rand.N(8 * time.Second)) {
 			n := w.anyNode()
-			switch rand.N(4) {
+			switch rand.N(5) {
+			case 3: // a held upgrade refuses the policy
+				n.order("PUT", "policies/%2F/keep-"+t.name, object{"pattern": "^" + t.name + "$", "definition": object{"bin-keeps": "all"}})
 			case 0:
 				n.order("DELETE", queuePath(t.name)+"/contents", nil)
 			case 1:
@@ -229,6 +231,8 @@ func (t *traffic) undoAll(n *node, into, found string) {
 		case r.Queue != t.name:
 		case into != t.name:
 			n.order("POST", path, object{"to": into})
+		case r.Fates[api.Acked] > 0 && !t.w.ending && rand.N(4) == 0:
+			n.order("POST", path, object{"filter": object{"fate": api.Acked, "since": "5s"}})
 		default:
 			n.order("POST", path, nil)
 		}

@@ -3,6 +3,8 @@ package powercut
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -44,6 +46,15 @@ func TestPowerCut_Bin(t *testing.T) {
 			}
 			return ch.TxCommit()
 		},
+		func() error {
+			keep := meta.Policy{Vhost: "/", Name: "limit", Pattern: "q", ApplyTo: "queues", Definition: policy.Definition{"bin-keeps": "all"}}
+			must.OK(t, n.Apply(meta.PutPolicy{Policy: keep}))
+			for range messages {
+				d, _, err := ch.Get("q", false)
+				must.OK(t, errors.Join(err, d.Ack(false)))
+			}
+			return ch.TxCommit()
+		},
 		func() error { return n.Apply(meta.DeleteVhost{Name: "/"}) },
 	} {
 		must.OK(t, mistake())
@@ -74,6 +85,9 @@ func (n *node) undoAll() int {
 		if r.Reason == api.Undefined { // the deletion was durable, and its record was not
 			must.OK(n.t, n.Apply(meta.PutVhost{Vhost: meta.Vhost{Name: "/"}}))
 			to.To = "q"
+		}
+		if r.Fates[api.Acked] > 0 {
+			to.Only.Fates = slices.Collect(maps.Keys(r.Fates))
 		}
 		done, err := n.Undo(n.t.Context(), u, r.ID, to)
 		if err != nil || len(done.Problems) > 0 {
