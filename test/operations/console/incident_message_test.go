@@ -59,10 +59,10 @@ func TestIncident_MissingMessage(t *testing.T) {
 	nodes[0].Shows("/api/queues/%2F/archive?columns=messages", `"messages":2}`)
 	p.visit("messages")
 	p.fill("Message ID", "order-18")
-	p.press("Search all queues")
-	p.says("Found in 1 of 1 queue")
-	p.fits("missing-finder", "queues")
-	p.press("archive")
+	p.press("Find messages")
+	p.says("In the queue “archive”")
+	p.fits("missing-finder", "")
+	p.press("the queue “archive”")
 	p.says("1 message found with the ID “order-18”")
 }
 

@@ -69,6 +69,15 @@ export function span(ms) {
 /** A date and time in the user's time zone. @param {number|string} moment ms since 1970, or RFC 3339 */
 export const time = (moment) => (moment ? new Date(moment).toLocaleString() : dash);
 
+/**
+ * Formats a time for a datetime-local input, which has no zone.
+ * @param {string} [ms] since 1970, from a URL; anything else gives ''
+ */
+export function inputTime(ms) {
+  if (!/^\d{1,14}$/.test(ms)) return '';
+  return new Date(Number(ms) - new Date(Number(ms)).getTimezoneOffset() * 60000).toISOString().slice(0, 19);
+}
+
 /** The time of day. @param {number} ms */
 export const clock = (ms) => (ms ? new Date(ms).toLocaleTimeString() : dash);
 

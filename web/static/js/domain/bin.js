@@ -1,5 +1,6 @@
 /** Puts the removals of GET /api/bin into words. */
 import { count, plural, time } from '../core/format.js';
+import { href } from '../core/router.js';
 
 /**
  * @typedef {object} Removal
@@ -125,7 +126,19 @@ export function nameOf(r) {
  * Says how the messages of a history have left, as in: 5 expired, 2 rejected.
  * @param {Removal} r
  */
-export const fatesOf = (r) => Object.entries(r.fates).map(([fate, n]) => `${count(n)} ${fate.replace('_', ' ')}`).join(', ');
+export const fatesOf = (r) => Object.entries(r.fates).map(([fate, n]) => `${count(n)} ${fate === 'acked' ? 'acknowledged' : fate.replace('_', ' ')}`).join(', ');
+
+/**
+ * Returns a removal as an undo without a filter sees it, which is without the acknowledged messages.
+ * @param {Removal} r @returns {Removal}
+ */
+export function withoutAcked(r) {
+  const { acked, ...others } = r.fates;
+  return acked ? { ...r, messages: Object.values(others).reduce((sum, n) => sum + n, 0) } : r;
+}
+
+/** The link to the messages of a removal. @param {Removal} r */
+export const searchHref = (r) => href(['messages'], { vhost: r.vhost, removal: r.id });
 
 /**
  * Says which messages a removal lacks for want of room, or returns '' if it lacks none.
@@ -137,6 +150,16 @@ export function gapOf(r) {
   return r.reason === 'history' ? `Complete only since ${time(r.complete_since)}. There was no room for ${lacking} before that.`
     : `The quota of the virtual host has left no room for its oldest ${lacking}.`;
 }
+
+/**
+ * Returns a sentence for each reason why a removal lacks messages.
+ * @param {Removal} r
+ */
+export const lacksOf = (r) => [
+  gapOf(r),
+  r.incomplete && (r.reason === 'history' ? 'A node has crashed, so the history may lack the messages of the second before that.'
+    : 'A failure interrupted the removal, so the bin has only some of its messages.'),
+].filter(Boolean);
 
 /**
  * Says what a removal has, as in: the deleted queue “orders” with 5 messages.
@@ -186,9 +209,8 @@ export function warningsOf(r, elsewhere) {
     !elsewhere && r.reason === 'limit-lowered'
       && 'Raise the queue’s limit first, if it is still too low. Only the messages that fit return, and the others stay in the bin.',
     r.kind === 'stream' && r.messages > 0 && 'The messages keep their offsets, so the stream refuses publishes until all are back.',
-    gapOf(r),
-    r.incomplete && (r.reason === 'history' ? 'A node has crashed, so the history may lack the messages of the second before that.'
-      : 'A failure interrupted the removal, so the bin has only some of its messages.'),
+    r.fates.acked > 0 && `The history keeps its ${plural(r.fates.acked, 'acknowledged message')}. Replay those from the search on the Messages page.`,
+    ...lacksOf(r),
   ].filter(Boolean);
 }
 

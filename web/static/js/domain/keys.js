@@ -24,6 +24,13 @@ import { span, bytes, count, plural } from '../core/format.js';
  * @property {string} [needs] an argument without which this one is refused
  */
 
+/** What each value of bin-keeps means. */
+const kept = {
+  dropped: 'the bin keeps the messages that no consumer has acknowledged',
+  all: 'the bin also keeps acknowledged messages, so that they can be found and replayed',
+  nothing: 'no message can be brought back from the bin',
+};
+
 const full = {
   'drop-head': 'the oldest messages are dropped',
   'reject-publish': 'new messages are rejected and publishers get a nack',
@@ -172,7 +179,7 @@ const keys = [
   },
   {
     key: 'bin-keeps', label: 'The bin keeps', group: 'Consumers',
-    say: (v) => (v === 'nothing' ? 'no message can be brought back from the bin' : 'the bin keeps the messages that no consumer has acknowledged'),
+    say: (v) => kept[v] ?? kept.dropped,
   },
   {
     arg: 'x-delayed-delivery', key: 'delayed-delivery', label: 'Delayed delivery', badge: 'Delay', group: 'Waiting',

@@ -1,7 +1,7 @@
 /** The removals that can be undone. */
 import { html, useState } from '../core/dom.js';
 import { bytes, count, plural, span, time } from '../core/format.js';
-import { contentsOf, fatesOf, gapOf, nameOf, needsTarget, reasonOf, targetOf, withoutClientRoutine } from '../domain/bin.js';
+import { contentsOf, fatesOf, gapOf, nameOf, needsTarget, reasonOf, searchHref, targetOf, withoutAcked, withoutClientRoutine } from '../domain/bin.js';
 import { Page, Badge, Card, Empty, Loaded, Note } from '../ui/parts.js';
 import { SmallTable, nameCell } from '../ui/table.js';
 import { Tick } from '../ui/forms.js';
@@ -13,15 +13,18 @@ import { forgetRemoval, showDefinitions, undoRemoval } from '../ui/bin-actions.j
 
 /** @param {{removal: Removal}} props */
 function Actions({ removal: r }) {
-  /** @param {string} label @param {() => void} run */
-  const button = (label, run) => html`
-    <button type="button" class="btn small" aria-label=${`${label}: ${contentsOf(r)}`} onClick=${run}>${label}</button>`;
+  const undone = withoutAcked(r);
+  const isSearchable = r.messages > 0 && r.queue && r.reason !== 'changed' && !r.vhost_replaced;
+  /** @param {string} label @param {Removal} subject @param {() => void} run */
+  const button = (label, subject, run) => html`
+    <button type="button" class="btn small" aria-label=${`${label}: ${contentsOf(subject)}`} onClick=${run}>${label}</button>`;
   return html`
     <div class="row own-line">
-      ${!needsTarget(r) && (r.reason !== 'history' || r.messages > 0) && button('Undo', () => undoRemoval(r))}
-      ${r.kind !== 'vhost' && r.messages > 0 && button(`Undo to another ${targetOf(r)}`, () => undoRemoval(r, true))}
-      ${r.objects.length > 0 && button('Show', () => showDefinitions(r))}
-      ${button('Forget', () => forgetRemoval(r))}
+      ${!needsTarget(r) && (r.reason !== 'history' || undone.messages > 0) && button('Undo', undone, () => undoRemoval(r))}
+      ${r.kind !== 'vhost' && undone.messages > 0 && button(`Undo to another ${targetOf(r)}`, undone, () => undoRemoval(r, true))}
+      ${isSearchable && html`<a class="btn small" aria-label=${`Search: ${contentsOf(r)}`} href=${searchHref(r)}>Search</a>`}
+      ${r.objects.length > 0 && button('Show', r, () => showDefinitions(r))}
+      ${button('Forget', r, () => forgetRemoval(r))}
     </div>`;
 }
 
@@ -60,11 +63,14 @@ function Removals({ removals }) {
       empty=${html`<${Empty} icon="trash" title="The bin is empty">You see only the messages that you were allowed to read when they left.<//>`} />`;
 }
 
+const lead = 'What can be brought back: purged, deleted and dropped messages, and definitions that were deleted or overwritten. '
+  + 'With bin-keeps=all, histories also have acknowledged messages, which only a search replays.';
+
 /** The page. */
 export function BinPage() {
   const poll = useBin({ vhost: useScope().vhost });
   return html`
-    <${Page} title="Bin" lead="What can be brought back: purged, deleted and dropped messages, and definitions that were deleted or overwritten.">
+    <${Page} title="Bin" lead=${lead}>
       <${Loaded} poll=${poll}>${(bin) => html`
         ${bin.missing && html`<${Note} tone="warn" title="Removals may be missing">${`There was no answer from ${bin.missing}. Each node keeps its own removals.`}<//>`}
         ${bin.keptFor === 0 && html`<${Note} tone="warn" title="The bin is off">The setting bin-time is 0.<//>`}

@@ -29,6 +29,7 @@ import { Culprits, Getters, Publishers, UnknownClients, publishersOf } from './q
 import { Replicas, hasCandidates } from './queue-replicas.js';
 import { NotMirrored } from './queue-mirror.js';
 import { Discards } from './queue-discards.js';
+import { QueueHistory } from './queue-history.js';
 import { WaitingTimes, LargestKeys } from './queue-turns.js';
 import { StreamNumbers, Extent, Groups } from './stream.js';
 
@@ -73,7 +74,7 @@ const tabsOf = (queue, bindings) => [
 
 const Activity = ({ queue }) => html`
   <${Discards} queue=${queue} />
-  ${queue.type === 'stream' && html`<${Groups} queue=${queue} />`}
+  <${queue.type === 'stream' ? Groups : QueueHistory} queue=${queue} />
   <div class="grid two">
     <${QueuedChart} id="queue" object=${queue} /><${RatesChart} id="queue" stats=${queue.message_stats} queue=${queue} />
   </div>

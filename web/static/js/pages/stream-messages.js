@@ -3,7 +3,7 @@ import { html, useState, useEffect } from '../core/dom.js';
 import { at, query } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
 import { queueHref, patchQuery } from '../core/router.js';
-import { count, time } from '../core/format.js';
+import { count, inputTime, time } from '../core/format.js';
 import { Page, Empty, Loaded } from '../ui/parts.js';
 import { Field } from '../ui/forms.js';
 import { Icon } from '../ui/icons.js';
@@ -27,11 +27,8 @@ export function StreamMessages({ vhost, name, query: q }) {
 
 const toOffset = (offset) => patchQuery({ offset: String(offset), time: '' });
 
-// local formats a time for a datetime-local input, which has no zone.
-const local = (ms) => new Date(ms - new Date(ms).getTimezoneOffset() * 60000).toISOString().slice(0, 19);
-
 function Seek({ q }) {
-  const fromURL = () => ({ offset: /^\d+$/.test(q.offset) ? q.offset : '', time: /^\d{1,14}$/.test(q.time) ? local(Number(q.time)) : '' });
+  const fromURL = () => ({ offset: /^\d+$/.test(q.offset) ? q.offset : '', time: inputTime(q.time) });
   const [f, set] = useState(fromURL);
   useEffect(() => set(fromURL()), [q.offset, q.time]);
   const submit = (e) => {

@@ -4,7 +4,7 @@ import { query } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
 import { exchangeHref, go, href, queueHref, useRoute } from '../core/router.js';
 import { clock, count, plural, time } from '../core/format.js';
-import { contentsOf } from '../domain/bin.js';
+import { contentsOf, withoutAcked } from '../domain/bin.js';
 import { badgeOf, byDay } from '../domain/timeline.js';
 import { Page, Badge, Empty, Fold, Loaded, Note } from '../ui/parts.js';
 import { Field, Form, Select, Tick, useForm } from '../ui/forms.js';
@@ -106,7 +106,7 @@ const Time = ({ at }) => html`<time datetime=${new Date(at).toISOString()}>${clo
 function UndoButton({ event, removals }) {
   const removal = !event.kind.startsWith('bin.') && removals.get(event.removal);
   return removal && html`
-    <button type="button" class="btn small" aria-label=${`Undo: ${contentsOf(removal)}`}
+    <button type="button" class="btn small" aria-label=${`Undo: ${contentsOf(withoutAcked(removal))}`}
       onClick=${() => undoRemoval(removal)}>Undo</button>`;
 }
 

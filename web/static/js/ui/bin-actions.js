@@ -3,7 +3,7 @@ import { html, useEffect, useState } from '../core/dom.js';
 import { at, get, post, query, request } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { plural } from '../core/format.js';
-import { contentsOf, isAccess, labelOf, needsTarget, targetOf, warningsOf } from '../domain/bin.js';
+import { contentsOf, isAccess, labelOf, needsTarget, targetOf, warningsOf, withoutAcked } from '../domain/bin.js';
 import { ErrorNote, Loaded, Note } from './parts.js';
 import { Field, Form, Tick, useForm } from './forms.js';
 import { useVhosts } from './choices.js';
@@ -173,7 +173,9 @@ const StepsDialog = ({ removal: r, done }) => html`
   <//>`;
 
 /** @param {Removal} removal @param {boolean} [elsewhere] asks for another queue */
-export const undoRemoval = (removal, elsewhere = needsTarget(removal)) => ask(removal.kind === 'directory' ? StepsDialog : UndoDialog, { removal, elsewhere });
+export const undoRemoval = (removal, elsewhere = needsTarget(removal)) => ask(
+  removal.kind === 'directory' ? StepsDialog : UndoDialog, { removal: withoutAcked(removal), elsewhere },
+);
 
 /** @param {Removal} r */
 export const forgetRemoval = (r) => confirm({

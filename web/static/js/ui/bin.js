@@ -7,6 +7,7 @@ import { get, query } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
 import { href } from '../core/router.js';
 import { plural, span, time } from '../core/format.js';
+import { withoutAcked } from '../domain/bin.js';
 import { Note } from './parts.js';
 import { offer, say } from './dialog.js';
 import { undoRemoval } from './bin-actions.js';
@@ -57,6 +58,9 @@ export function BinOutlook({ scope, condition = forMessages }) {
     : html`<${Note} title=${`This can be undone for ${span(bin.keptFor)}`}>${condition}<//>`;
 }
 
+/** Counts the messages that a removal has got other than by acknowledgements. @param {Removal} r */
+const droppedOf = (r) => withoutAcked(r).messages + r.not_kept;
+
 /**
  * Lists the bin before an action, and returns the function that reports what the bin has kept since. The action must work
  * without the bin, so this never fails.
@@ -68,12 +72,12 @@ export async function watchBin(scope) {
   const began = performance.now();
   const before = await readBin({ ...scope, within: String(2 * margin) }).catch(() => null);
   if (!before) return async () => {};
-  const known = new Map(before.removals.map((r) => [r.id, r.messages + r.not_kept]));
+  const known = new Map(before.removals.map((r) => [r.id, droppedOf(r)]));
   /** @returns {Promise<Listing & {grown: Removal[]}>} */
   const added = async () => {
     const now = await readBin({ ...scope, within: ((performance.now() - began) / 1000 + margin).toFixed(3) });
     // Histories also grow without any action, so they count only if the action has left nothing else.
-    const grown = now.removals.filter((r) => r.reason === 'history' && r.messages + r.not_kept > (known.get(r.id) ?? 0));
+    const grown = now.removals.filter((r) => r.reason === 'history' && droppedOf(r) > (known.get(r.id) ?? 0));
     // The report is about messages, so a policy that the action has overwritten must not pass for them.
     return { ...now, grown, removals: now.removals.filter((r) => !known.has(r.id) && r.reason !== 'history' && r.reason !== 'changed') };
   };

@@ -6,12 +6,12 @@ import { excerpt } from '../domain/excerpt.js';
 import { Message, MessageTags } from './message.js';
 
 /**
- * @param {{messages: Record<string, any>[], queue: string, idOf: (m: Record<string, any>) => *, numberOf?: (m: Record<string, any>) => number,
+ * @param {{messages: Record<string, any>[], queue?: string, idOf: (m: Record<string, any>) => *, numberOf?: (m: Record<string, any>) => number,
  *   note?: (m: Record<string, any>) => string, actions?: (m: Record<string, any>) => *, tick?: (m: Record<string, any>, tabIndex: number) => *,
- *   children?: *}} props
- * note gives a row's second line, and tick its checkbox; children follow the last row
+ *   heading?: (m: Record<string, any>) => string, children?: *}} props
+ * heading gives a line above a row's body, note the line below it, and tick its checkbox; children follow the last row
  */
-export function MessageList({ messages, queue, idOf, numberOf, note = origin, actions, tick, children }) {
+export function MessageList({ messages, queue, idOf, numberOf, heading, note = origin, actions, tick, children }) {
   const wide = useMedia('(min-width: 64rem)'); // a message fits beside the list
   const [chosen, choose] = useState(null);
   const open = messages.find((m) => idOf(m) === chosen) || (wide ? messages[0] : undefined);
@@ -33,7 +33,8 @@ export function MessageList({ messages, queue, idOf, numberOf, note = origin, ac
         ${messages.map((m) => html`
           <li key=${idOf(m)} class=${tick && 'ticked'}>
             ${tick?.(m, tabIndex(m))}
-            <${Row} message=${m} number=${numberOf?.(m)} note=${note(m)} open=${m === open} choose=${() => choose(!wide && m === open ? null : idOf(m))}
+            <${Row} message=${m} number=${numberOf?.(m)} heading=${heading?.(m)} note=${note(m)} open=${m === open}
+              choose=${() => choose(!wide && m === open ? null : idOf(m))}
               onFocus=${wide ? () => choose(idOf(m)) : undefined} tabIndex=${tabIndex(m)} />
             ${!wide && m === open && html`<${Message} message=${m} number=${numberOf?.(m)} here=${queue} actions=${actions?.(m)} />`}
           </li>`)}
@@ -55,13 +56,14 @@ function origin(m) {
   return [!m.unreadable && exchangeLabel(m.exchange), m.properties?.message_id, m.properties?.content_type].filter(Boolean).join(' · ');
 }
 
-function Row({ message: m, number, note, open, choose, onFocus, tabIndex }) {
+function Row({ message: m, number, heading, note, open, choose, onFocus, tabIndex }) {
   const arrived = m.arrived_at ?? m.timestamp; // the latter in a stream
   return html`
     <button type="button" class="m-row" aria-expanded=${String(open)} onClick=${choose} onFocus=${onFocus}
       tabindex=${tabIndex}>
       ${number !== undefined && html`<span class="m-no">${count(number)}</span>`}
       <span class="m-main">
+        ${heading && html`<span class="m-heading">${heading}</span>`}
         <code class="clip">${excerpt(m)}</code>
         <span class="m-sub">${[m.routing_key, note].filter(Boolean).join(' · ')}</span></span>
       <span class="badges"><${MessageTags} message=${m} /></span>
