@@ -97,6 +97,7 @@ func TestSearch_WhatHappenedToAnOrder(t *testing.T) {
 	p.until("the fates in order of time", `/Rejected · orders.*Acknowledged · orders[^\n]*by guest, billing/s.test(document.querySelector('.found-list').innerText)`)
 	p.says("In the queue “mail”")
 	p.lacks("order-4712")
+	p.lacks("redelivered")
 	look("search-order")
 	p.until("a browser that has not stored the search", "!JSON.stringify({ ...localStorage }).includes('4711')")
 
@@ -166,6 +167,42 @@ func TestSearch_ReplayWhatABadDeployAcknowledged(t *testing.T) {
 	}
 	p.hasFate("acked", 1)
 	p.hasFate("rejected", 1)
+}
+
+// Without a fate, a replay takes every match in the bin, as the question says.
+func TestSearch_ReplayByTimeFromSeveralRemovals(t *testing.T) {
+	const purged = 210
+	n := start(t)
+	n.keepsAll("orders")
+	ch := n.named("shop")
+	p := n.asGuest()
+	for i := range purged + 2 {
+		order(t, ch, "orders", fmt.Sprint(i), "7")
+		if i == 1 {
+			settle(t, ch, "orders", 2, "0")
+		}
+	}
+	p.hasFate("acked", 1)
+	n.Shows("/api/queues/%2F/orders?columns=messages", fmt.Sprintf(`"messages":%d}`, purged))
+	n.must(http.MethodDelete, "/queues/%2F/orders/contents", nil)
+
+	p.visit("messages")
+	findSince := func(local string) {
+		p.eval(`(e => (e.value = `+text(local)+`, e.dispatchEvent(new Event('input'))))(document.querySelector('.finder [type=datetime-local]'))`, new(bool))
+		p.press("Find messages")
+	}
+	findSince("2200-01-01T00:00")
+	p.says("No message matches")
+	findSince("2020-01-01T00:00")
+	p.says("212 matches ·")
+	p.says("only in the bin")
+	p.press("Replay all matches")
+	p.says("This includes acknowledged messages")
+	p.press("Replay 212 messages")
+	p.says("212 messages replayed")
+	if got := n.ready("orders"); got != purged+2 {
+		t.Errorf("the queue has %d messages", got)
+	}
 }
 
 func TestSearch_EraseACustomer(t *testing.T) {

@@ -95,7 +95,7 @@ function Results({ vhosts, filter, again }) {
     ${canAct && html`<${Actions} choice=${{ search, filter, vhosts, checked, several, changed: again }} check=${setChecked} />`}
     ${search.messages.length > 0 && html`
       <${MessageList} messages=${search.messages} idOf=${(m) => m.key} heading=${(m) => whereabouts(m, several)} tick=${canAct ? tick : undefined}
-        actions=${(m) => html`<${Whereabouts} message=${m} />`} />`}
+        actions=${(m) => html`<${Whereabouts} message=${m} filter=${filter} />`} />`}
     ${search.messages.length === 0 && search.state === 'done' && html`
       <${Empty} icon="search" title=${search.notSearched.length > 0 ? 'No match in what was searched' : 'No message matches'}>
         Acknowledged messages are kept only if a policy gives their queue bin-keeps=all. Text matching is literal and case-sensitive.
@@ -153,16 +153,16 @@ function Actions({ choice, check }) {
     </div>`;
 }
 
-/** The page on which a message that has not left can be handled. @param {Match} m */
-function pageOf(m) {
+/** The page on which a message that has not left can be handled. @param {Match} m @param {Record<string, string>} filter */
+function pageOf(m, { message_id: id, header, body }) {
   if (m.place === 'stream') return href(['stream', m.vhost, m.queue], { offset: m.offset });
-  return m.place === 'delayed' ? exchangeHref(m.vhost, m.queue) : href(['messages', m.vhost, m.queue], { id: m.properties?.message_id });
+  return m.place === 'delayed' ? exchangeHref(m.vhost, m.queue) : href(['messages', m.vhost, m.queue], { id, header, body });
 }
 
-/** @param {{message: Match}} props */
-const Whereabouts = ({ message: m }) => html`
+/** @param {{message: Match, filter: Record<string, string>}} props */
+const Whereabouts = ({ message: m, filter }) => html`
   <${Facts} rows items=${[
-    ['Now in', isInBin(m) ? placeOf(m, false) : html`<a href=${pageOf(m)}>${placeOf(m, false)}</a>`],
+    ['Now in', isInBin(m) ? placeOf(m, false) : html`<a href=${pageOf(m, filter)}>${placeOf(m, false)}</a>`],
     ['Fate', m.fate && fateLabel(m.fate)],
     ['Left', m.left_at && time(m.left_at)],
     ['User', m.user],

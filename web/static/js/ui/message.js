@@ -61,12 +61,15 @@ export function Message({ message: m, number, here, actions }) {
     </article>`;
 }
 
-/** Badges for a message's special states. @param {{message: Record<string, any>}} props */
+/**
+ * Badges for a message's special states. In the bin, redelivered says only how a replay will flag the message, so it gets no badge.
+ * @param {{message: Record<string, any>}} props
+ */
 export const MessageTags = ({ message: m }) => html`
   ${m.state === 'unacknowledged' && html`<${Badge} tone="info" title="Held by a consumer or a transfer">unacked<//>`}
   ${m.state === 'delayed' && html`<${Badge} tone="info" title=${`Not delivered before ${time(m.due_at ?? Date.now())}`}>delayed<//>`}
   ${m.state === 'prepared' && html`<${Badge} tone="info" title="Waits for a commit or a rollback">prepared<//>`}
-  ${m.redelivered && html`
+  ${m.redelivered && !m.fate && html`
     <${Badge} tone="warn" title="It was delivered before and requeued">redelivered${m.delivery_count > 1 && html` ${count(m.delivery_count)}×`}<//>`}
   ${m.priority > 0 && html`<${Badge} title="Priority">priority ${m.priority}<//>`}
   ${m.unreadable && html`<${Badge} tone="bad">damaged<//>`}`;
