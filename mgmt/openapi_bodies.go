@@ -159,7 +159,7 @@ var operationBodies = []requestBody{
 		example: `{"requests":[{"method":"PUT","path":"/api/queues/%2F/invoices","body":{"durable":true}}]}`,
 	},
 	{routes: []string{"POST /api/bin/{id}/undo", "POST /api/bin/{id}/preview"}, members: undoInputs, closed: true, example: `{"to":"orders.check","vhost":"/"}`},
-	{routes: []string{"POST /api/bin/forget/{vhost}"}, members: []input{conditionsInput}, closed: true, example: `{"filter":{"header":["customer=7"]}}`},
+	{routes: []string{"POST /api/bin/forget/{vhost}", "DELETE /api/bin/{id}"}, members: []input{conditionsInput}, closed: true, example: `{"filter":{"header":["customer=7"]}}`},
 	{routes: []string{"PUT /api/health/mutes/{id}"}, members: muteInputs, closed: true, example: `{"seconds":3600,"reason":"planned import"}`},
 	{
 		name: "NodeActionRequest", routes: []string{"POST /api/nodes/{node}/actions"},

@@ -109,8 +109,11 @@ func (t *batch) settler(by *queue.Consumer) bin.Consumer {
 	if by != nil {
 		c, tag = by.Owner.(*consumer).ch.c, by.Tag
 	}
-	if c == nil {
+	switch {
+	case c == nil:
 		return bin.Consumer{User: t.who.User}
+	case c.login.command != nil: // such as amqpd consume, which has no login
+		return bin.Consumer{User: c.login.command.who.User, Tag: tag}
 	}
 	return bin.Consumer{User: c.identity().User, Connection: c.name, Tag: tag}
 }

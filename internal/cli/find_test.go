@@ -18,7 +18,7 @@ func TestFind_ReplayAndErase(t *testing.T) {
 	}
 	n.ok("consume", "orders", "--count", "2", "--exec", "true")
 	contains(t, n.ok("find", "--header", "customer=7").out, "acked", "at offset 0", "first")
-	contains(t, n.ok("find", "--contains", "second", "--full", "--since", "1h").out, "customer=", "  second")
+	contains(t, n.ok("find", "--contains", "second", "--full", "--since", "1h").out, `customer="8"`, "second")
 	contains(t, n.ok("find", "--message-id", "none").errOut, "No message matches", "bin-keeps=all")
 	contains(t, n.ok("find", "--header", "customer", "--count", "1").errOut, "there may be more")
 	if out := n.ok("queue", "peek", "log", "--header", "customer=8").out; strings.Contains(out, "first") || !strings.Contains(out, "second") {
