@@ -98,6 +98,10 @@ func TestPreview_TieAndPriority(t *testing.T) {
 	if fixed := n.wantSaid("/policies/%2F/ha-all", asJSON(p.Fixes[1].Policy)); fixed.Queues["governed"] != 1 {
 		t.Errorf("with the fix, the totals are %v", fixed.Queues)
 	}
+	single := n.wholePreview("/policies/%2F/one", `{"pattern":"^orders","priority":-1,"definition":{"ha-mode":"exactly","ha-params":1}}`, 100)
+	if strings.Contains(asJSON(single.Fixes), "To mirror") {
+		t.Errorf("a policy for one replica gets the fixes %s", asJSON(single.Fixes))
+	}
 	n.declareAll("", "orders") // a broad policy below a narrow one needs no other priority
 	p = n.wantSaid("/policies/%2F/z", `{"pattern":"^orders","priority":-1,"definition":{"ha-mode":"all","ha-sync-mode":"automatic"}}`,
 		"lower_priority: “z” will not apply to orders.eu. Only one policy applies, and “ttl” has the higher priority 0.", addMirroring)

@@ -4,9 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"amqpd/amqp"
@@ -16,10 +16,12 @@ import (
 	"amqpd/internal/policy"
 )
 
+var requests atomic.Int64
+
 // byHand makes one request of guest, and returns the ID of its removal.
 func byHand(t *testing.T, b *Broker, commands ...meta.Command) (id string) {
 	t.Helper()
-	who := Actor{User: "guest", Via: "http", Request: fmt.Sprint(rand.Uint64())}
+	who := Actor{User: "guest", Via: "http", Request: fmt.Sprint(requests.Add(1))}
 	for _, c := range commands {
 		if err := b.ApplyFor(who, c); err != nil {
 			t.Fatal(err)

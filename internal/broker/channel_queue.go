@@ -512,7 +512,11 @@ func changedArguments(by *conn, q *queueRef, set amqp.Table, remove []string) (m
 	d := q.def.Load()
 	c, fixed := defs.ChangeArguments(d, q.kind, set, remove)
 	if fixed != nil {
-		return c, amqp.PreconditionFailed(id, "invalid arg '%s' for %s: it cannot be changed", fixed[0], q.resource())
+		advice := ""
+		if q.kind == policy.Stream {
+			advice = "; to change the retention of a stream, set a policy with max-age or max-length-bytes, which wins over the arguments"
+		}
+		return c, amqp.PreconditionFailed(id, "invalid arg '%s' for %s: it cannot be changed%s", fixed[0], q.resource(), advice)
 	}
 	checked := c
 	checked.Had, _ = policy.Usable(q.kind, d.DeclaredArguments()) // a mark, or a stored value that is ignored, does not block a change

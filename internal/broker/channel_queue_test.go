@@ -67,6 +67,7 @@ func TestSetQueueArguments_AreCheckedAsADeclareIs(t *testing.T) {
 	put(t, b, meta.PutUser{User: meta.User{Name: "u"}})
 	put(t, b, meta.PutPermission{Permission: meta.Permission{User: "u", Vhost: "/", Configure: "^q", Read: "", Write: ""}})
 	value := func(name string, v amqp.Value) amqp.Table { return amqp.Table{{Key: name, Value: v}} }
+	b.classic(t, "s", value("x-queue-type", amqp.LongStr("stream")))
 	for _, row := range []struct {
 		user, queue string
 		set         amqp.Table
@@ -80,6 +81,8 @@ func TestSetQueueArguments_AreCheckedAsADeclareIs(t *testing.T) {
 		{"guest", "q", nil, "x-max-priority", "406 PRECONDITION_FAILED - invalid arg 'x-max-priority' for queue 'q' in vhost '/': it cannot be changed"},
 		{"guest", "q", value("x-single-active-consumer", amqp.Bool(true)), "", "406 PRECONDITION_FAILED - invalid arg 'x-single-active-consumer' for queue 'q' in vhost '/': it cannot be changed"},
 		{"guest", "q", value("x-delivery-limit", amqp.Long(4)), "", "406 PRECONDITION_FAILED - invalid arg 'x-delivery-limit' for queue 'q' in vhost '/': it cannot be changed"},
+		{"guest", "s", value("x-max-age", amqp.LongStr("1D")), "", "406 PRECONDITION_FAILED - invalid arg 'x-max-age' for queue 's' in vhost '/': it cannot be changed; " +
+			"to change the retention of a stream, set a policy with max-age or max-length-bytes, which wins over the arguments"},
 		{"guest", "q", value("x-max-length", amqp.Long(-1)), "", "406 PRECONDITION_FAILED - invalid arg 'x-max-length' for queue 'q' in vhost '/': {value_negative,-1}"},
 		{"guest", "q", value("x-overflow", amqp.LongStr("burst")), "", "406 PRECONDITION_FAILED - invalid arg 'x-overflow' for queue 'q' in vhost '/': invalid_overflow"},
 		{"guest", "q", nil, "x-dead-letter-exchange", "406 PRECONDITION_FAILED - invalid arg 'x-dead-letter-routing-key' for queue 'q' in vhost '/': routing_key_but_no_dlx_defined"},

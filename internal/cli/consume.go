@@ -70,6 +70,7 @@ that is bound. Its temporary queue keeps the newest 10,000 messages or 64 MB for
 	flags.Func("exec-timeout", "with --exec, end a command after this `time`, which counts as a failure (default 15m)", setTime(&o.execTimeout))
 	flags.Func("retry-pause", "with --exec, the `time` that a message waits after its first failure; it doubles up to a minute. "+
 		"Use 0 if the queue delays retries itself (default 1s)", o.setRetryPause)
+	flags.IntSliceVar(&o.deadLetterOn, "dead-letter-on", nil, "with --exec, reject a message for good if the command ends with one of these exit `codes`")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "do not ask, even if that costs other consumers messages")
 	offer(cmd, "offset", "first", "last", "next")
 	return cmd

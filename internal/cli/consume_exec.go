@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -47,6 +48,8 @@ type execOptions struct {
 	concurrency int
 	execTimeout time.Duration
 	retryPause  time.Duration
+	// deadLetterOn has the exit codes with which the command says that another attempt would be useless.
+	deadLetterOn []int
 }
 
 func (o *execOptions) setRetryPause(text string) (err error) {
@@ -67,7 +70,7 @@ func (o *execOptions) pauseAfter(attempt int64) time.Duration {
 func (o *execOptions) checkExecFlags(c *call) error {
 	given := c.cmd.Flags().Changed
 	if !given("exec") {
-		for _, flag := range []string{"concurrency", "exec-timeout", "retry-pause"} {
+		for _, flag := range []string{"concurrency", "exec-timeout", "retry-pause", "dead-letter-on"} {
 			if given(flag) {
 				return usageError("--%s needs --exec", flag)
 			}
@@ -87,6 +90,8 @@ func (o *execOptions) checkExecFlags(c *call) error {
 		return usageError("--exec excludes --exchange, whose temporary queue loses messages; bind a queue to the exchange, and consume that")
 	case o.concurrency < 1 || o.concurrency > maxConcurrency:
 		return usageError("--concurrency must be from 1 to %d", maxConcurrency)
+	case slices.ContainsFunc(o.deadLetterOn, func(code int) bool { return code < 1 || code > 125 }):
+		return usageError("--dead-letter-on takes exit codes from 1 to 125; the shell uses the higher ones for its own failures")
 	}
 	return checkCommand(c.ctx, o.command)
 }

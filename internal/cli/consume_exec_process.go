@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -125,9 +126,12 @@ func endGroup(ctx context.Context, group int) {
 }
 
 // isUnrunnable reports whether a failure has the exit code with which a shell says that a program is not executable, or missing.
-func isUnrunnable(failure error) bool {
+func isUnrunnable(failure error) bool { return hasExitCode(failure, 126, 127) }
+
+// hasExitCode reports whether a command has failed by ending with one of some exit codes.
+func hasExitCode(failure error, codes ...int) bool {
 	var exit interface{ ExitCode() int }
-	return errors.As(failure, &exit) && (exit.ExitCode() == 126 || exit.ExitCode() == 127)
+	return errors.As(failure, &exit) && slices.Contains(codes, exit.ExitCode())
 }
 
 // hasLostReader reports whether an output is a pipe, a socket or a terminal whose other end is closed.

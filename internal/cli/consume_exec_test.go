@@ -154,6 +154,16 @@ func TestExec_FailuresReachTheDeliveryLimit(t *testing.T) {
 	}
 }
 
+func TestExec_AnExitCodeEndsTheRetries(t *testing.T) {
+	n := startNode(t)
+	n.queueWith("dead", object{}, "")
+	n.queueWith("q", object{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}, "1\n65\n0\n")
+	r := n.ok("consume", "q", "--exec", `exit "$(cat)"`, "--dead-letter-on", "64,65", "--retry-pause", "1h", "--count", "1")
+	contains(t, r.errOut, "and is rejected for good", "1 message acknowledged, 2 failed attempts")
+	contains(t, n.ok("consume", "dead", "--count", "1").out, "65")
+	n.fails("from 1 to 125", "consume", "q", "--exec", "true", "--dead-letter-on", "127")
+}
+
 func TestExec_AMissingProgramCostsNoMessage(t *testing.T) {
 	n := startNode(t)
 	n.queueWith("q", object{"x-queue-type": "quorum", "x-delivery-limit": 0}, numberLines(1, 5))

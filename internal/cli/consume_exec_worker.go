@@ -214,6 +214,11 @@ func (w *worker) finish(j *job) error {
 		w.say("%s.", failed)
 		return nil
 	}
+	if hasExitCode(j.failure, w.deadLetterOn...) {
+		delete(w.failures, j.key)
+		w.say("%s, and is rejected for good.", failed)
+		return w.settle(j, func(ch *channel) error { return ch.Reject(j.tag, false) })
+	}
 	if w.stopping || pause == 0 {
 		w.say("%s, and goes back to the queue.", failed)
 		return w.giveBack(j)

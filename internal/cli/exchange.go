@@ -33,6 +33,7 @@ type exchange struct {
 	AutoDelete         bool `json:"auto_delete"`
 	Arguments          object
 	MessageStats       messageStats `json:"message_stats"`
+	Delayed            *int64       `json:"messages_delayed"` // nil unless the exchange delays messages
 	Unroutable         []struct {
 		RoutingKey string `json:"routing_key"`
 		Count      int64
@@ -119,6 +120,9 @@ func showExchange(c *call, args []string) error {
 	table.Add("Exchange", args[0]+" in the virtual host "+c.vhost)
 	table.Add("Type", describeType(x.Type, x.Durable, x.AutoDelete, x.Internal, "internal"))
 	table.Add("Rates", fmt.Sprintf("%v in, %v out", x.MessageStats.PublishIn, x.MessageStats.PublishOut))
+	if x.Delayed != nil {
+		table.Add("Delayed", terminal.Counted(*x.Delayed, "message"))
+	}
 	table.Add("Arguments", cmp.Or(formatPairs(x.Arguments), "none"))
 	table.Add("Policy", cmp.Or(x.Policy, "none"))
 	table.Add("Bindings", terminal.Number(int64(len(x.outgoing))))

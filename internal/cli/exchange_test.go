@@ -28,6 +28,15 @@ func TestExchange_BindsAndUnbindsExactly(t *testing.T) {
 	n.fails("there is no exchange", "exchange", "show", "x")
 }
 
+func TestExchangeShow_CountsDelayedMessages(t *testing.T) {
+	n := startNode(t)
+	n.ok("queue", "declare", "q")
+	n.ok("exchange", "declare", "later", "--type", "x-delayed-message", "--arg", "x-delayed-type=fanout")
+	n.ok("exchange", "bind", "later", "q")
+	n.ok("publish", "--exchange", "later", "key", "body", "--header", "x-delay=3600000")
+	contains(t, n.ok("exchange", "show", "later").out, "Delayed 1 message")
+}
+
 func TestUnbind_AsksBeforeTheLastBindingOfADurableQueue(t *testing.T) {
 	n := startNode(t)
 	n.ok("exchange", "declare", "x")

@@ -123,7 +123,7 @@ const mostRivals = 3
 // addMirroring proposes to copy the mirroring keys of a draft into each policy that competes with the draft and does not mirror.
 // A draft that outranks that policy would mirror the queues too, but would take the other policy's settings from them.
 func (p *Preview) addMirroring(draft *policy.Policy, try Try) (fixes []Fix) {
-	if draft.Definition["ha-mode"] == nil {
+	if draft.Definition["ha-mode"] == nil || fmt.Sprint(draft.Definition["ha-params"]) == "1" { // one replica is the queue itself
 		return nil
 	}
 	var rivals []*policy.Policy
