@@ -46,7 +46,7 @@ func (e *Erased) Shortfall() string {
 	case len(e.NotSearched) > 0:
 		return "not every place could be searched"
 	case slices.ContainsFunc(e.Remaining, func(m Matches) bool { return m.Place == InBin }):
-		return "the bin still has matches: a deleted stream can be erased only as a whole, and erasing needs the configure and write permissions"
+		return "the bin still has matches: erasing needs the configure and write permissions, and a deleted stream can be erased only as a whole"
 	}
 	return ""
 }

@@ -187,13 +187,27 @@ func (f *finder) print(c *call, all *foundPage, isWhole bool) error {
 	case c.json:
 		return c.printJSON(all)
 	case len(matches) == 0 && isWhole:
-		c.say("No message matches in the virtual host %q, as far as you may read. The bin keeps acknowledged messages only under a policy with bin-keeps=all.", c.vhost)
+		f.explainNoMatch(c, all.Examined)
 	case f.full:
 		printFoundWhole(c, matches)
 	case len(matches) > 0:
 		printFound(c, matches)
 	}
 	return nil
+}
+
+// explainNoMatch names the usual reasons why a search finds nothing.
+func (f *finder) explainNoMatch(c *call, examined int64) {
+	c.say("No message matches in the virtual host %q, as far as you may read.", c.vhost)
+	fates := f.filter.fates
+	if examined == 0 && f.filter.queue != "" {
+		c.say("There was nothing to examine in %q. Check that name, and your permission to read it.", f.filter.queue)
+	}
+	if len(fates) == 0 || slices.Contains(fates, api.Acked) {
+		c.say("The bin keeps acknowledged messages only from the time when a policy has set bin-keeps=all.")
+	} else {
+		c.say("A dead letter that has reached a queue is not in the bin. Find it with --reason and --source, instead of --fate and --queue.")
+	}
 }
 
 // what says where a match is, or how it has left.

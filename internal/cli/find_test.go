@@ -3,6 +3,7 @@ package cli_test
 import (
 	"encoding/json"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -20,6 +21,10 @@ func TestFind_ReplayAndErase(t *testing.T) {
 	contains(t, n.ok("find", "--header", "customer=7").out, "acked", "at offset 0", "first")
 	contains(t, n.ok("find", "--contains", "second", "--full", "--since", "1h").out, `customer="8"`, "second")
 	contains(t, n.ok("find", "--message-id", "none").errOut, "No message matches", "bin-keeps=all")
+	contains(t, n.ok("find", "--queue", "ordres", "--fate", "rejected").errOut, `nothing to examine in "ordres"`, "--reason")
+	second := n.ok("find", "--contains", "second", "--fate", "acked").out
+	shown := regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d`).FindString(second)
+	contains(t, n.ok("find", "--since", shown, "--until", shown).out, "second")
 	contains(t, n.ok("find", "--header", "customer", "--count", "1").errOut, "there may be more")
 	if out := n.ok("queue", "peek", "log", "--header", "customer=8").out; strings.Contains(out, "first") || !strings.Contains(out, "second") {
 		t.Errorf("the stream's matches are %s", out)
@@ -35,7 +40,7 @@ func TestFind_ReplayAndErase(t *testing.T) {
 	contains(t, n.ok("undo", id, "--fate", "acked", "--contains", "second", "--yes").out, "Brought back 1 message.")
 	n.holds("orders", "second")
 
-	contains(t, n.fails("add --yes", "undo", "--forget", "--header", "customer=7").errOut, "This erases 1 matching message")
+	contains(t, n.fails("add --yes", "undo", "--forget", "--header", "customer=7").errOut, "This erases 1 matching message", "so they stay")
 	r := n.ok("undo", "--forget", "--header", "customer=7", "--yes")
 	contains(t, r.out+r.errOut, "Erased 1 message from the bins.", `1 message in the stream "log"`)
 	contains(t, n.ok("undo").errOut, "The bin has nothing")

@@ -85,7 +85,7 @@ func (f *searchFilter) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.queue, "queue", "", "only the queue, stream or exchange with this `name`")
 	cmd.Flags().StringArrayVar(&f.fates, "fate", nil, "only messages that have left in this `way`, such as acked, expired, rejected or purged; may be repeated")
 	cmd.Flags().StringVar(&f.since, "since", "", "only messages that have left since this `time`, such as 14:00, 2h or 2027-01-31T12:00:00Z")
-	cmd.Flags().StringVar(&f.until, "until", "", "only messages that have left until this `time`")
+	cmd.Flags().StringVar(&f.until, "until", "", "only messages that have left until this `time`, including that second")
 }
 
 // conditions returns the filter by the names of the API. The times are in Unix milliseconds, because the node may be in another zone.
@@ -103,6 +103,9 @@ func (f *searchFilter) conditions(cmd *cobra.Command) (url.Values, error) {
 		at, err := units.Time(conditions.Get(name), time.Now())
 		if err != nil {
 			return nil, usageError("--%s: %v", name, err)
+		}
+		if name == "until" && at.Nanosecond() == 0 { // amqpd find shows whole seconds, and people copy the time of the last match
+			at = at.Add(time.Second - time.Millisecond)
 		}
 		conditions.Set(name, strconv.FormatInt(at.UnixMilli(), 10))
 	}

@@ -78,9 +78,14 @@ func (u *undoer) eraseMatches(c *call) error {
 	if isCounted {
 		matches = terminal.Counted(sumInBin(places), "matching message")
 	}
+	isInBin := func(m api.Matches) bool { return m.Place == api.InBin }
+	effects := describeMatches(slices.DeleteFunc(slices.Clone(places), func(m api.Matches) bool { return !isInBin(m) }))
+	if staying := slices.DeleteFunc(slices.Clone(places), isInBin); len(staying) > 0 {
+		effects = slices.Concat(effects, []string{"These matches are not in the bin, so they stay:"}, describeMatches(staying))
+	}
 	p := plan{
 		question: "Erase the matches?", preview: object{"places": append([]api.Matches{}, places...)},
-		effects: describeMatches(places), losses: []string{"This erases " + matches + " from the bins of all nodes. Nobody can undo that."},
+		effects: effects, losses: []string{"This erases " + matches + " from the bins of all nodes. Nobody can undo that."},
 	}
 	if proceed, err := c.confirmIn(c.vhost, u.consent, p); !proceed {
 		return err

@@ -49,7 +49,8 @@ function Conditions({ q, again }) {
   const bind = (key) => ({ value: f[key], set: (value) => set((old) => ({ ...old, [key]: value })) });
   const submit = (e) => {
     e.preventDefault();
-    patchQuery({ ...f, ...Object.fromEntries(timeKeys.map((key) => [key, f[key] && new Date(f[key]).getTime()])) });
+    // The list shows whole seconds, so a period includes all of the second in which it ends.
+    patchQuery({ ...f, since: f.since && new Date(f.since).getTime(), until: f.until && new Date(f.until).getTime() + 999 });
     again();
   };
   const clear = () => {
