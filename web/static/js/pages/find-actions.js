@@ -3,6 +3,7 @@ import { html, useState } from '../core/dom.js';
 import { at, get, post } from '../core/api.js';
 import { plural } from '../core/format.js';
 import { group } from '../core/group.js';
+import { refresh } from '../core/poll.js';
 import { amountIn, isCheckable, isInBin, isOnlyForBin, mergePlaces, total } from '../domain/find.js';
 import { Note } from '../ui/parts.js';
 import { Form } from '../ui/forms.js';
@@ -124,6 +125,7 @@ async function eraseChoice({ search, filter, vhosts, checked, several }) {
     : vhosts.map((vhost) => ({ vhost, filter }));
   const results = [];
   for (const request of requests) results.push({ ...await postFilter(at('bin', 'forget', request.vhost), request.filter), vhost: request.vhost });
+  refresh(); // the nodes have also dropped the finished transfers, whose filters may name the same person
   // Positions select only messages of the bin, so for those the search says what is elsewhere.
   const remaining = checked.length > 0 ? search.places.filter((place) => !isInBin(place))
     : results.flatMap((r) => (r.remaining ?? []).map((place) => ({ ...place, vhost: r.vhost })));
