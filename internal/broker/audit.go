@@ -98,7 +98,8 @@ func (b *Broker) auditChange(who Actor, c meta.Command, names *meta.View, r *met
 			level = slog.LevelDebug
 		}
 	}
-	if slices.ContainsFunc(defs.Flatten(c, nil), setsArguments) {
+	deletesByHand := who.isByHand() && len(r.Removed.Exchanges)+len(r.Removed.Queues) > 0
+	if deletesByHand || slices.ContainsFunc(defs.Flatten(c, nil), setsArguments) {
 		level = slog.LevelInfo
 	}
 	if !changed || !b.initial.Audit.Enabled(context.Background(), level) {
@@ -136,10 +137,10 @@ func (todo *followUp) lostMessages() map[uint64]int64 {
 	return lost
 }
 
-// auditDeletion records the deletion of a queue, at debug level if the queue is transient.
+// auditDeletion records the deletion of a queue, at debug level if the queue is transient and no person has deleted it.
 func (b *Broker) auditDeletion(who Actor, q *meta.Queue, lost map[uint64]int64, removal string) {
 	level := slog.LevelDebug
-	if q.Durable {
+	if q.Durable || (who.isByHand() && !q.Exclusive) { // an exclusive queue ends with the command that has declared it
 		level = slog.LevelInfo
 	}
 	e := AuditEvent{Actor: who, Action: "queue.delete", Vhost: q.Vhost, Object: q.Name, Facts: audit.Facts{Removal: removal}}
@@ -170,10 +171,10 @@ func (b *Broker) AuditRefusedLogin(who Actor, detail string, err error) {
 	b.Audit(e)
 }
 
-// auditPurge records that n messages were purged from q, at debug level if q is transient.
+// auditPurge records that n messages were purged from q, at debug level if q is transient and no person has purged it.
 func (b *Broker) auditPurge(who Actor, q *queueRef, n int, removal string) {
 	level := slog.LevelDebug
-	if q.durable {
+	if q.durable || who.isByHand() {
 		level = slog.LevelInfo
 	}
 	b.audit(level, AuditEvent{
