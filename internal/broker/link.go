@@ -97,6 +97,11 @@ func (b *Broker) applyAs(who Actor) linkrunner.Apply {
 func isLink(properties amqp.Table) bool {
 	v, _ := properties.Get("connection_name")
 	name, _ := v.Str()
+	return IsLinkName(name)
+}
+
+// IsLinkName reports whether a client has named its connection as a shovel or a federation link does.
+func IsLinkName(name string) bool {
 	return strings.HasPrefix(name, "Shovel ") || strings.HasPrefix(name, "Federation link")
 }
 

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,7 +36,7 @@ type shovelAdd struct {
 	timeout        time.Duration
 	headers        []string
 	signingSecrets []string
-	deadLetterOn   []int
+	deadLetterOn   []string
 }
 
 // The flags that suit only one kind of destination.
@@ -65,7 +66,7 @@ in single quotes for an environment variable, or give @FILE in place of the valu
 	flags.Var(units.DurationFlag(&a.timeout), "request-timeout", "how long the endpoint may take to answer; by default 30s")
 	flags.StringArrayVar(&a.headers, "header", nil, "a header of each request, as `'Name: value'`; may be repeated")
 	flags.StringArrayVar(&a.signingSecrets, "signing-secret", nil, "sign each request with this `secret`, as Standard Webhooks does; twice during a rotation")
-	flags.IntSliceVar(&a.deadLetterOn, "dead-letter-on", nil, "dead-letter a message that gets one of these `statuses`, such as 400,422")
+	flags.StringSliceVar(&a.deadLetterOn, "dead-letter-on", nil, "dead-letter a message that gets one of these `statuses`, such as 400,422")
 	flags.StringVar(&a.fromURI, "from-uri", "", "the `URI` of the broker that has SOURCE; by default this virtual host")
 	flags.StringVar(&a.toURI, "to-uri", "", "the `URI` of the broker that has TO; by default this virtual host")
 	flags.BoolVar(&a.fromExchange, "from-exchange", false, "SOURCE is an exchange, which is bound with src-exchange-key")
@@ -253,15 +254,29 @@ func (a *shovelAdd) endpoint(c *call, url string) (value object, err error) {
 		value["dest-timeout"] = a.timeout.Seconds()
 	}
 	if given("dead-letter-on") {
-		value["dest-dead-letter-on"] = a.deadLetterOn
+		value["dest-dead-letter-on"], err = parseStatuses(a.deadLetterOn)
 	}
-	if given("header") {
+	if given("header") && err == nil {
 		value["dest-headers"], err = parseRequestHeaders(a.headers)
 	}
 	if given("signing-secret") && err == nil {
 		value["dest-signing-secret"], err = readSigningSecrets("--signing-secret", a.signingSecrets)
 	}
 	return value, err
+}
+
+// parseStatuses reads the values of --dead-letter-on. It takes no class such as 4xx, because that class has 401 and 429, and
+// an expired token or a quota would then dead-letter the whole queue.
+func parseStatuses(typed []string) ([]int, error) {
+	codes := make([]int, len(typed))
+	for i, text := range typed {
+		code, err := strconv.Atoi(strings.TrimSpace(text))
+		if err != nil {
+			return nil, usageError("--dead-letter-on takes single status codes, such as 400,404,422, and not %q", text)
+		}
+		codes[i] = code
+	}
+	return codes, nil
 }
 
 // readSigningSecrets returns the value of dest-signing-secret, which is a text for one secret and a list for more.

@@ -99,6 +99,7 @@ func TestShovel_ToAnEndpointPrintsNoSecret(t *testing.T) {
 	hasNoSecret(t,
 		n.ok(add("--dry-run", "--json")...), n.ok(add("--json")...), n.ok(add()...),
 		n.fails("has no dead-letter exchange", add("--dead-letter-on", "422", "--replace")...),
+		n.fails(`single status codes, such as 400,404,422, and not "4xx"`, add("--dead-letter-on", "4xx", "--replace")...),
 		n.fails("the shovel is invalid: dest-concurrency", add("--concurrency", "0", "--replace")...),
 		n.fails("UNSET is empty or not set", add("--header", "X-Key: ${UNSET}")...),
 		n.fails("'Name: value'", add("--header", "Bearer hush")...),

@@ -65,6 +65,15 @@ func TestQueue_NamesTheClientOnlyToThoseWhoMaySeeIt(t *testing.T) {
 	}
 }
 
+func TestQueue_AStuckLinkIsNotAdvisedToBeClosed(t *testing.T) {
+	shovel := holding(broker.Holders{Consumers: 1, Worst: broker.ClientIdentity{User: "shop", Name: "Shovel hook"}})
+	list := queueWith(served, overdue, shovel).Findings()
+	wantFindings(t, list, "stuck: The consumer “Shovel hook”.*Retry-After.*Links")
+	if strings.Contains(list[0].Advice, "Closing") {
+		t.Errorf("the advice is: %s", list[0].Advice)
+	}
+}
+
 func TestQueue_RejectionsWarnIfTheyAreAChangeThatLasts(t *testing.T) {
 	run := func(edit func(*broker.RejectionRun)) change { return func(q *Queue) { edit(&q.Rejections[0]) } }
 	neverAcked := func(q *Queue) { q.Stats[broker.Ack] = 0 }

@@ -115,6 +115,10 @@ func stuck(q *Queue) *Finding {
 	return f
 }
 
+// linkHoldsAdvice is for a shovel or a federation link, which would only reconnect if its connection were closed.
+const linkHoldsAdvice = "A link holds its messages while its destination is down or full, or has asked it to wait with Retry-After. " +
+	"The page Links of the broker that runs the link says why."
+
 func stuckHolders(q *Queue) *Finding {
 	if !q.isStuck() || q.Stale {
 		return nil
@@ -135,14 +139,19 @@ func stuckHolders(q *Queue) *Finding {
 	if h.Consumers == 0 {
 		role, client, others = "client", h.Getter, 0
 	}
+	checkOne, checkAll := "Check its log. "+advice, "Check their logs. "+advice
+	if broker.IsLinkName(client.Name) {
+		checkOne = linkHoldsAdvice
+		checkAll += " " + linkHoldsAdvice
+	}
 	silence := " acknowledged nothing for " + duration(q.since(h.SilentSince))
 	holding := plural(q.Unacked, "message") + either(h.Consumers == 0, " from basic.get", "") +
 		either(q.Ready == 0, "", ", and "+count(q.Ready)+either(q.Ready == 1, " waits", " wait"))
 	return kind.found(Warning, "", "").showing("holders").naming(role, client, func(who string) (string, string) {
 		if others > 0 {
-			return sentence(who) + " and " + plural(others, "other") + " have" + silence + ". They hold " + holding, "Check their logs. " + advice
+			return sentence(who) + " and " + plural(others, "other") + " have" + silence + ". They hold " + holding, checkAll
 		}
-		return sentence(who) + " has" + silence + ". It holds " + holding, "Check its log. " + advice
+		return sentence(who) + " has" + silence + ". It holds " + holding, checkOne
 	})
 }
 

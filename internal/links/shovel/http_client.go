@@ -191,9 +191,9 @@ func retryAfter(h http.Header) time.Duration {
 	if text == "" {
 		return 0
 	}
-	seconds, err := strconv.ParseUint(text, 10, 32)
-	if err == nil || errors.Is(err, strconv.ErrRange) {
-		return min(time.Duration(seconds)*time.Second, maxRetryAfter)
+	if strings.Trim(text, "0123456789.") == "" { // some servers send a fraction, although the RFC has none
+		seconds, _ := strconv.ParseFloat(text, 64) // 0 if it is malformed, and infinite if it is too large
+		return time.Duration(min(seconds, maxRetryAfter.Seconds()) * float64(time.Second))
 	}
 	until, err := http.ParseTime(text)
 	if err != nil {

@@ -175,7 +175,8 @@ func TestPost_IsNotRepeatedByTheTransport(t *testing.T) {
 
 func TestRetryAfter(t *testing.T) {
 	for text, want := range map[string]time.Duration{
-		"": 0, "120": 2 * time.Minute, "-1": 0, "1.5": 0, "soon": 0, "86400": time.Hour, "99999999999999999999999": time.Hour,
+		"": 0, "120": 2 * time.Minute, "-1": 0, "1.5": 1500 * time.Millisecond, "3.0": 3 * time.Second, "1.2.3": 0, "NaN": 0,
+		"soon": 0, "86400": time.Hour, "99999999999999999999999": time.Hour,
 		"Sun, 06 Nov 1994 08:50:07 GMT": 30 * time.Second, "Sunday, 06-Nov-94 08:50:07 GMT": 30 * time.Second, "Sun Nov  6 08:50:07 1994": 30 * time.Second,
 		"Sun, 06 Nov 1994 08:00:00 GMT": 0, "Fri, 31 Dec 9999 23:59:59 GMT": time.Hour,
 	} {
