@@ -20,7 +20,7 @@ import (
 // exportDefinitions handles GET /api/definitions and /api/definitions/{vhost}. The export is streamed
 // and never held in memory as a whole (management-api §13.1).
 func exportDefinitions(c *call) error {
-	o := meta.ExportOptions{RabbitMQVersion: c.s.broker.RabbitMQVersion(), DefaultQueueType: c.s.broker.DefaultQueueType("")}
+	o := meta.ExportOptions{RabbitMQVersion: c.s.broker.RabbitMQVersion(), DefaultQueueType: c.s.broker.DefaultQueueType(""), Pauses: true}
 	if c.has("vhost") {
 		o.PerVhost, o.Vhost = true, c.path("vhost")
 		if _, exists := c.view().Vhost(o.Vhost); !exists {

@@ -28,6 +28,8 @@ type LinkKind struct {
 	// Rest, unless nil, is called in place of Run for a link that is paused. It moves no messages, and can clean up
 	// if the link is removed during the pause.
 	Rest func(ctx context.Context, l *LinkRun)
+	// Continue, unless nil, adds to s what the link had counted before an operator paused or resumed it.
+	Continue func(s, earlier *LinkStatus)
 	// Orphans, unless nil, returns the queues that links of this kind have declared for themselves, and that
 	// none of those now defined uses. They are deleted.
 	Orphans func(view *meta.View, defined []LinkSpec) []Orphan
@@ -62,6 +64,7 @@ var ErrLinkRemoved = errors.New("the link is no longer defined")
 // The other causes of a link's end.
 var (
 	errLinkChanged  = errors.New("the link was changed or restarted")
+	errLinkToggled  = errors.New("an operator has paused or resumed the link")
 	errLinkMoved    = errors.New("the link moves to another node")
 	errLinkNoLease  = errors.New("this node has lost contact with its cluster")
 	errLinkShutdown = errors.New("the node stops")
@@ -75,14 +78,16 @@ type LinkRun struct {
 	LinkSpec
 	Epoch uint64 // differs from that of every earlier run of the link since the node started
 
-	runner *Runner
-	key    linkKey
-	record meta.Link // zero if the link needs no owner
-	pause  error     // why the run does nothing, or nil
-	ctx    context.Context
-	end    context.CancelCauseFunc
-	urgent context.Context // see Urgent
-	hurry  context.CancelFunc
+	runner  *Runner
+	kind    *LinkKind
+	earlier *LinkStatus // the last status of the run that a pause or a resume has ended, or nil
+	key     linkKey
+	record  meta.Link // zero if the link needs no owner
+	pause   error     // why the run does nothing, or nil
+	ctx     context.Context
+	end     context.CancelCauseFunc
+	urgent  context.Context // see Urgent
+	hurry   context.CancelFunc
 
 	mu       sync.Mutex
 	status   LinkStatus        // guarded by mu
@@ -150,6 +155,9 @@ func (l *LinkRun) Finish(p *meta.Parameter) error {
 	}
 	return err
 }
+
+// isToggled reports whether the run was ended only because an operator has paused or resumed its link.
+func (l *LinkRun) isToggled() bool { return errors.Is(context.Cause(l.ctx), errLinkToggled) }
 
 // over reports whether the run was ended and has returned.
 func (l *LinkRun) over() bool {

@@ -117,8 +117,13 @@ func (r *Runner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 				release = append(release, *l)
 			}
 		case run != nil:
-			if run.record == *l && run.over() {
-				release = append(release, *l)
+			if run.record != *l || !run.over() {
+				continue
+			}
+			release = append(release, *l)
+			// Only this node has the link's counts, so the link stays here through a pause.
+			if self, known := view.Node(l.Node); known && self.TakesLinks() && w != nil && run.isToggled() {
+				assign = append(assign, meta.Link{LinkKey: l.LinkKey, Node: l.Node, Process: l.Process})
 			}
 		case w == nil:
 			if r.knows(l.Kind) {
@@ -142,7 +147,7 @@ func (r *Runner) settleOwners(view *meta.View, now time.Time) []meta.Command {
 				open = append(open, *l)
 			}
 		}
-		assign = r.place(view, open, "")
+		assign = append(assign, r.place(view, open, "")...)
 	}
 	return linkCommands(release, assign)
 }

@@ -247,6 +247,7 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 	if r.node.HoldsLease() {
 		r.leased = now
 	}
+	toggled := map[linkKey]*LinkStatus{}
 	for key, l := range r.runs {
 		if cause := r.causeToEnd(view, l, now); cause != nil {
 			l.end(cause)
@@ -256,6 +257,9 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 		}
 		// A run with a record stays listed until that is released, so that its epoch is not used twice.
 		if l.over() && !view.Owns(l.record) {
+			if l.isToggled() {
+				toggled[key] = new(l.currentStatus())
+			}
 			delete(r.runs, key)
 			r.searchDue = true // it may have declared a queue as it ended
 		}
@@ -266,7 +270,7 @@ func (r *Runner) pass(now time.Time) (commands []meta.Command, busy bool) {
 			continue
 		}
 		if record, here := r.placedHere(view, key, w); here && (record.Epoch == 0 || r.leased.Equal(now)) {
-			r.start(key, w, record, w.pause(view))
+			r.start(key, w, record, w.pause(view), toggled[key])
 		}
 	}
 	r.steady = nil
@@ -324,7 +328,11 @@ func (r *Runner) causeToEnd(view *meta.View, l *LinkRun, now time.Time) error {
 	switch {
 	case w == nil:
 		return ErrLinkRemoved
-	case w.Version != l.Version, !errors.Is(w.pause(view), l.pause):
+	case w.Version != l.Version:
+		return errLinkChanged
+	case view.IsPausedShovel(w.Parameter) != errors.Is(l.pause, errPausedByOperator):
+		return errLinkToggled
+	case !errors.Is(w.pause(view), l.pause):
 		return errLinkChanged
 	case l.record.Epoch != 0 && !l.Exclusive && now.Sub(r.leased) >= linkLeaseTimeout:
 		return errLinkNoLease
@@ -364,8 +372,9 @@ func queueLeader(view *meta.View, vhost, name string) *meta.Node {
 }
 
 // start begins a run. REQUIRES mu.
-func (r *Runner) start(key linkKey, w *wantedLink, record meta.Link, pause error) {
+func (r *Runner) start(key linkKey, w *wantedLink, record meta.Link, pause error, earlier *LinkStatus) {
 	l := &LinkRun{LinkSpec: w.LinkSpec, Epoch: record.Epoch, runner: r, key: key, record: record, pause: pause, status: w.status(key)}
+	l.kind, l.earlier = w.kind, earlier
 	if record.Epoch == 0 {
 		r.epochs++
 		l.Epoch = r.epochs

@@ -35,7 +35,7 @@ type LinkStatus struct {
 	Error             string // the last error, which may be older than State; "" if there was none
 	ErrorAt           time.Time
 	Details           map[string]string // specific to the kind
-	Counters          map[string]int64  // likewise; they begin at 0 with each run
+	Counters          map[string]int64  // likewise; they begin at 0 with each run, but see LinkKind.Continue
 }
 
 func (s *LinkStatus) key() linkKey {
@@ -62,6 +62,9 @@ func (l *LinkRun) currentStatus() LinkStatus {
 	maps.Copy(s.Details, l.Details)
 	if describe != nil {
 		describe(&s)
+	}
+	if l.earlier != nil && l.kind.Continue != nil {
+		l.kind.Continue(&s, l.earlier)
 	}
 	return s
 }

@@ -42,6 +42,9 @@ type ExportOptions struct {
 	Former bool
 	// Records adds the section SectionRecords.
 	Records bool
+	// Pauses gives each shovel that an operator has paused the field _paused. RabbitMQ's import ignores that field,
+	// and amqpd apply takes a name with an underscore for a remark.
+	Pauses bool
 }
 
 // Export writes all definitions in RabbitMQ 3.10's format (management-api §13.1). It omits all amq.*
@@ -57,7 +60,7 @@ func Export(v *View, w io.Writer, o ExportOptions) error {
 		o.Product, o.ProductVersion = "RabbitMQ", o.RabbitMQVersion
 	}
 	x := newExporter(w)
-	x.typed, x.retired, x.former = o.Typed, o.Retired, o.Former
+	x.typed, x.retired, x.former, x.pauses = o.Typed, o.Retired, o.Former, o.Pauses
 	if o.DefaultQueueType != policy.Classic.String() {
 		x.defaultType = o.DefaultQueueType
 	}
@@ -85,6 +88,7 @@ type exporter struct {
 	typed       bool   // ExportOptions.Typed
 	retired     bool   // ExportOptions.Retired
 	former      bool   // ExportOptions.Former
+	pauses      bool   // ExportOptions.Pauses
 	defaultType string // ExportOptions.DefaultQueueType, or "" for classic
 	err         error
 }
@@ -164,7 +168,7 @@ func (x *exporter) everything(v *View, o ExportOptions) {
 	section(x, sectionVhosts, each(v.Vhosts(), x.exportVhost))
 	section(x, sectionPermissions, inAll(v, v.Permissions, exportPermission))
 	section(x, sectionTopicPermissions, inAll(v, v.VhostTopicPermissions, exportTopicPermission))
-	section(x, sectionParameters, inAll(v, v.RuntimeParameters, exportParameter))
+	section(x, sectionParameters, inAll(v, v.RuntimeParameters, x.exportParameter(v)))
 	section(x, sectionGlobalParameters, each(v.GlobalParameters(), exportGlobalParameter))
 	x.objects(v, func(yield func(string) bool) {
 		for vhost := range v.Vhosts() {
@@ -177,7 +181,7 @@ func (x *exporter) everything(v *View, o ExportOptions) {
 
 // vhost writes the format for a single virtual host.
 func (x *exporter) vhost(v *View, vhost string) {
-	section(x, sectionParameters, each(v.RuntimeParameters(vhost), exportParameter))
+	section(x, sectionParameters, each(v.RuntimeParameters(vhost), x.exportParameter(v)))
 	x.objects(v, func(yield func(string) bool) { yield(vhost) }, false)
 }
 
@@ -305,13 +309,16 @@ func exportTopicPermission(p *TopicPermission) any {
 	}{p.User, p.Vhost, p.Exchange, p.Write, p.Read}
 }
 
-func exportParameter(p *Parameter) any {
-	return struct {
-		Value     json.RawMessage `json:"value"`
-		Vhost     string          `json:"vhost"`
-		Component string          `json:"component"`
-		Name      string          `json:"name"`
-	}{p.Value, p.Vhost, p.Component, p.Name}
+func (x *exporter) exportParameter(v *View) func(*Parameter) any {
+	return func(p *Parameter) any {
+		return struct {
+			Value     json.RawMessage `json:"value"`
+			Vhost     string          `json:"vhost"`
+			Component string          `json:"component"`
+			Name      string          `json:"name"`
+			Paused    bool            `json:"_paused,omitempty"`
+		}{p.Value, p.Vhost, p.Component, p.Name, x.pauses && v.IsPausedShovel(p)}
+	}
 }
 
 func exportGlobalParameter(p *GlobalParameter) any {

@@ -209,10 +209,22 @@ func (im *importer) parameter(it *item) []Command {
 			commands = append(commands, PutVhostLimit{p.Vhost, l})
 		}
 		return commands
-	case "shovel", "federation-upstream", "federation-upstream-set":
+	case componentShovel:
+		return im.shovel(it, p.InOwnVhost())
+	case "federation-upstream", "federation-upstream-set":
 		return []Command{PutParameter{p.InOwnVhost()}}
 	}
 	im.withoutEffect(it, "component %s", p.Component)
+	return []Command{PutParameter{p}}
+}
+
+// shovel pauses only a shovel that the import creates, because a file that is loaded at every start would otherwise undo each
+// resume. The mark comes first, so that the shovel never runs, even if the two commands are committed separately.
+func (im *importer) shovel(it *item, p Parameter) []Command {
+	_, exists := im.trial.next.Parameter(p.Vhost, p.Component, p.Name)
+	if it.booleanOr("_paused", false) && !exists {
+		return []Command{putPauseMark(p.Vhost, p.Name), PutParameter{p}}
+	}
 	return []Command{PutParameter{p}}
 }
 

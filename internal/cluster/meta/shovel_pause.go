@@ -43,9 +43,13 @@ func (c PauseShovel) apply(t *txn) error {
 	case t.next.IsPausedShovel(p) == c.Paused:
 		return nil
 	case c.Paused:
-		return PutParameter{Parameter{c.Vhost, ComponentChecked, pauseMarkName(c.Name), []byte("true")}}.apply(t)
+		return putPauseMark(c.Vhost, c.Name).apply(t)
 	}
 	return t.deletePauseMark(p)
+}
+
+func putPauseMark(vhost, shovel string) PutParameter {
+	return PutParameter{Parameter{vhost, ComponentChecked, pauseMarkName(shovel), []byte("true")}}
 }
 
 // pauseMarkName hashes the shovel's name, which may itself be as long as a name can be.

@@ -56,16 +56,30 @@ func Start(b *broker.Broker, o Options) {
 		return r
 	}
 	kind := broker.LinkKind{
-		Name:    Kind,
-		Orphans: orphanedBacklogs,
-		Derive:  func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
-		Run:     func(ctx context.Context, l *broker.LinkRun) { newRun(l).run(ctx) },
-		Rest:    func(ctx context.Context, l *broker.LinkRun) { newRun(l).rest(ctx) },
+		Name:     Kind,
+		Orphans:  orphanedBacklogs,
+		Continue: continueStatus,
+		Derive:   func(d broker.LinkDefinitions) []broker.LinkSpec { return derive(d, o.Predeclared) },
+		Run:      func(ctx context.Context, l *broker.LinkRun) { newRun(l).run(ctx) },
+		Rest:     func(ctx context.Context, l *broker.LinkRun) { newRun(l).rest(ctx) },
 	}
 	for _, s := range o.Static {
 		kind.Static = append(kind.Static, specOf(s.name, config{definition: s.definition}))
 	}
 	b.RunLinks(kind)
+}
+
+// continueStatus implements broker.LinkKind.Continue. It carries over the totals and the last answer, but nothing that
+// describes a connection, such as the pending messages.
+func continueStatus(s, earlier *broker.LinkStatus) {
+	for _, total := range []string{"forwarded", "refused", "unroutable", "retries", "dead_lettered"} {
+		if n, has := earlier.Counters[total]; has {
+			s.Counters[total] += n
+		}
+	}
+	if s.Details["last_answer"] == "" && earlier.Details["last_answer"] != "" {
+		s.Details["last_answer"], s.Counters["last_answer_at"] = earlier.Details["last_answer"], earlier.Counters["last_answer_at"]
+	}
 }
 
 // derive lists the dynamic shovels of a virtual host. One that cannot run is listed too, so that its status says why.

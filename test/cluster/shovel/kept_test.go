@@ -143,6 +143,13 @@ func checkRemoteBacklog(t *testing.T, s, far site) {
 	s.Ask("PUT", pausedShovel+"/resume", "")
 	s.expect("s.out", 30, 40)
 
+	s.shovel("s", fromRemote(far, guest, "second", down))
+	s.awaitReason("s", "destination")
+	far.send("amq.direct", "second", 40, 70)
+	s.Ask("DELETE", pausedShovel+"/restart", "")
+	s.shovel("s", fromRemote(far, guest, "second", "amqp://"))
+	s.expect("s.out", 40, 70)
+
 	// Each state of a shovel ends in its own way, and a shovel of the same name starts afresh.
 	for _, state := range []string{"running", "paused", "terminated"} {
 		keys := fromRemote(far, guest, state, "amqp://")

@@ -2,6 +2,7 @@ package shovel
 
 import (
 	"bytes"
+	"os"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -74,4 +75,52 @@ func TestPause_LastsThroughAFailover(t *testing.T) {
 	s.awaitReady("s.in", 10)
 	s.Ask("PUT", pausedShovel+"/resume", "")
 	s.expect("s.out", 0, 10)
+}
+
+// The shovels log in at both ends, so that no queue makes one node the best for them.
+func TestPause_KeepsTheCounts(t *testing.T) {
+	t.Parallel()
+	s := site{binary.StartCluster(t, 3).Nodes[0], t}
+	remote := "amqp://guest:guest@" + s.Addr
+	s.shovel("a", object{"src-uri": remote, "dest-uri": remote})
+	s.awaitRunning("a")
+	s.shovel("s", object{"src-uri": remote, "dest-uri": remote})
+	s.awaitRunning("s")
+	s.Ask("DELETE", "/api/shovels/vhost/%2F/a", "") // now another node has the fewest links
+	hasMoved := func(state string, n int) {
+		t.Helper()
+		s.awaitStatus("s", "is "+state+" and has moved "+strconv.Itoa(n), func(st shovelStatus) bool { return st.State == state && int(st.Forwarded) == n })
+	}
+	s.send("", "s.in", 0, 10)
+	hasMoved("running", 10)
+	s.Ask("PUT", pausedShovel+"/pause", "")
+	hasMoved("paused", 10)
+	s.send("", "s.in", 10, 15)
+	s.Ask("PUT", pausedShovel+"/resume", "")
+	hasMoved("running", 15)
+}
+
+func TestPause_IsExportedAndAppliesOnlyToANewShovel(t *testing.T) {
+	t.Parallel()
+	s, other := startSite(t), startSite(t)
+	s.shovel("s", nil)
+	s.awaitRunning("s")
+	s.Ask("PUT", pausedShovel+"/pause", "")
+	export := string(s.Ask("GET", "/api/definitions", ""))
+	other.queue("s.in", nil)
+	other.send("", "s.in", 0, 10)
+	other.Ask("POST", "/api/definitions", export)
+	other.awaitPaused("s")
+	must.Equal(t, other.ready("s.in"), 10)
+
+	other.Ask("PUT", pausedShovel+"/resume", "")
+	other.Ask("POST", "/api/definitions", export)
+	must.Equal(t, bytes.Contains(other.Ask("GET", "/api/definitions", ""), []byte("_paused")), false)
+	other.expect("s.out", 0, 10)
+
+	file := filepath.Join(t.TempDir(), "definitions.json")
+	must.OK(t, os.WriteFile(file, []byte(export), 0o600))
+	if out, code := binary.Run(t, "apply", file, "--name", "site", "--yes", "--data-dir", s.Data()); code != 0 {
+		t.Errorf("amqpd apply refuses the export: %s", out)
+	}
 }
