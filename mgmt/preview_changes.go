@@ -141,7 +141,7 @@ func (c *call) previewChange(change preview.Change) error {
 	if err := c.takeTurn(); err != nil {
 		return err
 	}
-	change.Counts = c.presentCounts()
+	change.Counts, change.HTTPAllow, change.SeesLinksOf = c.presentCounts(), c.s.httpAllow, c.seesLinksOf
 	p := preview.Of(change)
 	entries, total := p.Entries((page.number-1)*page.size, page.size, effects...)
 	return c.item(obj(

@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"amqpd/internal/auth"
 	"amqpd/internal/cluster/meta"
 	"amqpd/mgmt/preview"
 )
@@ -50,6 +51,21 @@ func previewUnbinding(c *call) error {
 		return err
 	}
 	return c.previewDeletion(meta.Unbind{Binding: *b}, nil)
+}
+
+// previewVhostDeletion handles POST /api/preview/vhosts/{vhost}/deletion. It names only the links, because the virtual host's
+// own resource has the numbers of its messages.
+func previewVhostDeletion(c *call) error {
+	trial, err := c.try(meta.DeleteVhost{Name: c.path("vhost")})
+	if err != nil {
+		return err
+	}
+	return c.previewChange(preview.Change{Trial: trial, DeletedVhost: c.path("vhost")})
+}
+
+// seesLinksOf reports whether the caller may list the links of a virtual host, or their parameters.
+func (c *call) seesLinksOf(vhost string) bool {
+	return c.isAdministrator() || (c.isMonitor() || c.tags.Has(auth.Policymaker)) && c.mayEnter(vhost)
 }
 
 // previewDeletion responds with the preview of a command. x is the exchange that the command deletes, or nil.

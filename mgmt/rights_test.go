@@ -114,6 +114,7 @@ var rights = []struct{ who, method, path, body string }{
 	{admins, "POST", "/definitions/%2F", `{"parameters":[{"vhost":"/","component":"vhost-limits","name":"limits","value":{"max-queues":-1}}]}`},
 	{admins, "POST", "/preview/operator-policies/%2F/cap", cappingPolicy},
 	{admins, "POST", "/preview/operator-policies/%2F/cap/deletion", ""},
+	{admins, "POST", "/preview/vhosts/none/deletion", ""},
 	{admins, "POST", "/preview/definitions", "{}"},
 	{admins, "POST", "/preview/definitions/%2F", "{}"},
 	{admins, "POST", "/import-plan", "{}"},

@@ -185,6 +185,7 @@ var routes = []route{
 	{"POST", "/api/preview/queues/{vhost}/{queue}/deletion", vhostLogin, 0, previewQueueDeletion, "Which queues would lose their dead-letter route without this queue; not in RabbitMQ"},
 	{"POST", "/api/preview/exchanges/{vhost}/{exchange}/deletion", vhostLogin, 0, previewExchangeDeletion, "The same for an exchange; not in RabbitMQ"},
 	{"POST", "/api/preview/bindings/{vhost}/e/{source}/{type}/{destination}/{properties}/deletion", vhostLogin, 0, previewUnbinding, "The same for a binding; not in RabbitMQ"},
+	{"POST", "/api/preview/vhosts/{vhost}/deletion", administrator, 0, previewVhostDeletion, "Which shovels and federation upstreams depend on the virtual host; not in RabbitMQ"},
 	{"POST", "/api/preview/definitions", administrator, uploadIn | largeIn, previewImport, "What an import of a definitions file would do to each queue; not in RabbitMQ"},
 	{"POST", "/api/preview/definitions/{vhost}", administrator, uploadIn | largeIn, previewImport, "The same for an import into a virtual host; not in RabbitMQ"},
 	{"GET", "/api/preview/pattern/{vhost}", policies, 0, getPatternMatches, "How many queues and exchanges a policy's pattern would match; not in RabbitMQ"},

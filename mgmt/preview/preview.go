@@ -7,6 +7,7 @@ import (
 
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/links/shovel"
 	"amqpd/internal/policy"
 )
 
@@ -61,6 +62,12 @@ type Change struct {
 	Deletes bool
 	// DeletedExchange is the exchange, if the change is the deletion of one.
 	DeletedExchange *meta.Exchange
+	// DeletedVhost is the name of the virtual host, if the change is the deletion of one.
+	DeletedVhost string
+	// SeesLinksOf reports whether the user may know the names of a virtual host's links. Only those two deletions need it.
+	SeesLinksOf func(vhost string) bool
+	// HTTPAllow has the destinations that this node allows for HTTP shovels.
+	HTTPAllow shovel.AllowList
 	// Counts returns what a queue holds, or false if its leader has not said so. It may be nil, to leave out the effects on messages.
 	Counts func(*meta.Queue) (broker.QueueCounts, bool)
 }

@@ -2,6 +2,7 @@ package preview
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"amqpd/internal/cluster/meta"
@@ -117,14 +118,20 @@ func (p *Preview) missingDeadLetterExchanges() (warnings []string) {
 	return firstSentences(warnings, "warning")
 }
 
-// startedShovels returns a sentence for each shovel that the change adds or alters, unless it is paused.
+// startedShovels returns a sentence for each shovel that the change adds, and for each that it alters and that is not paused.
 func (p *Preview) startedShovels() (sentences []string) {
 	for _, s := range p.changedShovels(p.change.After, p.change.Before) {
-		if p.change.After.IsPausedShovel(s) {
+		_, existed := p.change.Before.Parameter(s.Vhost, s.Component, s.Name)
+		isPaused := p.change.After.IsPausedShovel(s)
+		if isPaused && existed {
 			continue
 		}
 		summary, err := shovel.Summarise(s)
+		err = cmp.Or(err, summary.Refusal(p.change.HTTPAllow))
 		text := fmt.Sprintf("The shovel %s will at once move messages from %s to %s.", quoted(s.Name), summary.From, summary.To)
+		if isPaused {
+			text = fmt.Sprintf("The shovel %s will be paused. Once it is resumed, it moves messages from %s to %s.", quoted(s.Name), summary.From, summary.To)
+		}
 		// A shovel declares a missing queue, so with a mistyped name it would run without any sign of trouble.
 		// The user may have no right to know the queues of another virtual host.
 		for _, q := range summary.LocalQueues {

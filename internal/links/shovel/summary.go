@@ -2,8 +2,10 @@ package shovel
 
 import (
 	"errors"
+	"slices"
 	"strings"
 
+	"amqpd/internal/amqpclient"
 	"amqpd/internal/cluster/meta"
 )
 
@@ -17,6 +19,29 @@ type Summary struct {
 	DeadLettersFrom *meta.Queue
 	// LocalQueues has the virtual host and the name of each end that is a queue of this cluster.
 	LocalQueues []*meta.Queue
+
+	definition *definition // nil if the shovel is invalid
+}
+
+// Refusal returns why a node with the list would not let the shovel connect to its HTTP endpoint, or nil.
+func (s Summary) Refusal(allow AllowList) error {
+	if s.definition == nil || s.definition.http == nil {
+		return nil
+	}
+	return allow.checkHost(s.definition.http.url.Hostname(), s.definition.http.port)
+}
+
+// UsesExchange reports whether the shovel reads from an exchange of this cluster, and whether it publishes to that exchange.
+// The broker cannot tell whether a URI with a host leads to this cluster, so such a URI does not count.
+func (s Summary) UsesExchange(x *meta.Exchange) (reads, publishes bool) {
+	if s.definition == nil {
+		return false, false
+	}
+	uses := func(e *end) bool {
+		isThere := func(u amqpclient.URI) bool { return u.Local() && u.Vhost == x.Vhost }
+		return e.exchange != nil && *e.exchange == x.Name && slices.ContainsFunc(e.uris, isThere)
+	}
+	return uses(&s.definition.src), uses(&s.definition.dest)
 }
 
 // Summarise describes the shovel of a parameter, or says why that shovel cannot run.
@@ -30,13 +55,13 @@ func Summarise(p *meta.Parameter) (Summary, error) {
 		return Summary{}, errors.New(inWords(err))
 	}
 	if d.http != nil {
-		s := Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown, LocalQueues: localQueues(&d.src)}
+		s := Summary{From: d.src.inWords(), To: "the HTTP endpoint " + d.http.shown, LocalQueues: localQueues(&d.src), definition: d}
 		if len(d.http.deadLetterOn) > 0 {
 			s.DeadLettersFrom = &meta.Queue{Vhost: d.src.uris[0].Vhost, Name: *d.src.queue, Durable: true, Arguments: d.src.queueArgs}
 		}
 		return s, nil
 	}
-	s := Summary{From: d.src.inWords(), To: d.dest.inWords(), LocalQueues: localQueues(&d.src, &d.dest)}
+	s := Summary{From: d.src.inWords(), To: d.dest.inWords(), LocalQueues: localQueues(&d.src, &d.dest), definition: d}
 	c := config{definition: d, parameter: p}
 	if c.lacksLocalBacklog() {
 		s.BacklogAt = d.src.places()

@@ -109,6 +109,7 @@ var requests = map[string]string{
 	"POST /api/preview/shovels/{vhost}/{name}/deletion":           emptyBody,
 	"POST /api/preview/queues/{vhost}/{queue}/deletion":           emptyBody,
 	"POST /api/preview/exchanges/{vhost}/{exchange}/deletion":     emptyBody,
+	"POST /api/preview/vhosts/{vhost}/deletion":                   emptyBody,
 	"POST /api/upgrade/finalize":                                  emptyBody,
 	"POST /api/all-configuration":                                 `{"exchanges":[{"name":"$name","vhost":"/","type":"topic"}]}`,
 	"PUT /api/vhost-limits/{vhost}/{name}":                        `{"value":1000}`,
