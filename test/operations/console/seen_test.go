@@ -199,11 +199,10 @@ func TestSeen_FormsStartFromPresentValues(t *testing.T) {
 	n.shows("/users/shop", `"tags":["management"]`)
 
 	p.visit("links")
-	p.fold("Add a shovel")
-	p.fill("Shovel name", "s")
+	p.press("Edit s")
 	p.holdsValue("from")
 	p.fill("Prefetch", "7")
-	p.press("Add shovel")
+	p.press("Save shovel")
 	p.says("Shovel updated")
 	n.shows("/parameters/shovel/%2F/s", `"src-prefetch-count":7`)
 	n.shows("/parameters/shovel/%2F/s", `"dest-add-timestamp-header":true`)

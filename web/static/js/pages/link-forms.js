@@ -5,7 +5,8 @@ import { usePoll } from '../core/poll.js';
 import { textOfURIs, urisOf } from '../domain/uris.js';
 import { Form, Field, Select, Tick } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
-import { say } from '../ui/dialog.js';
+import { Dialog, ask, say } from '../ui/dialog.js';
+import { Loaded, Note } from '../ui/parts.js';
 import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { useScope } from '../ui/shell.js';
 import { EndpointFields, endpointKeys, endpointValues, isEndpoint } from './shovel-endpoint.js';
@@ -28,7 +29,10 @@ const numbers = (f, ...keys) => Object.fromEntries(keys.filter((key) => f[key] !
 // textsOf returns some keys of a parameter's value as the texts of fields.
 const textsOf = (value, ...keys) => Object.fromEntries(keys.map((key) => [key, String(value[key] ?? '')]));
 
-const keptBacklog = 'Messages that wait in its durable queue are kept';
+const components = { shovel: { noun: 'shovel', form: ShovelForm }, 'federation-upstream': { noun: 'upstream', form: UpstreamForm } };
+
+/** @param {string} word */
+const capital = (word) => word[0].toUpperCase() + word.slice(1);
 
 /**
  * Saves a shovel, and first asks if the preview warns, as it does when a restart would discard messages.
@@ -43,42 +47,64 @@ async function saveShovel(change, save, verb) {
 }
 
 /**
- * Holds what both forms share: the virtual host, the name and the connection's options.
- * @param {string} component @param {(value: Record<string, any>) => Record<string, any>} valuesOf returns the other fields for a parameter's value
+ * @typedef {object} Mode says whether a form adds a link or edits one
+ * @property {{vhost: string, name: string, done: () => void}} [edited] the link to edit; done closes its dialog
+ * @property {ReturnType<typeof useScope>} [scope] the virtual hosts that a new link can be in
+ */
+
+/**
+ * Holds what both forms share: the virtual host, the name and the connection's options. A form that adds a link never reads or
+ * replaces one that exists.
+ * @param {'shovel'|'federation-upstream'} component @param {Mode} mode
+ * @param {(value: Record<string, any>) => Record<string, any>} valuesOf returns the other fields for a parameter's value
  * @param {RegExp} shown matches the keys that those fields stand for; an existing parameter keeps all others
  */
-function useParameter(component, valuesOf, shown) {
-  const scope = useScope();
+function useParameter(component, { edited, scope }, valuesOf, shown) {
+  const { noun } = components[component];
   const [chosen, setVhost] = useState('');
-  const [name, setName] = useState('');
-  const vhost = chosen || scope.vhost || scope.vhosts[0] || '';
+  const [typed, setName] = useState('');
+  const { vhost, name } = edited ?? { vhost: chosen || scope.vhost || scope.vhosts[0] || '', name: typed };
   const poll = usePoll(vhost ? `${at('parameters', component, vhost)}?version=true` : null);
   const present = poll.data?.find((p) => p.vhost === vhost && p.name === name);
-  const edit = useEdit(poll.loading ? undefined : [vhost, name], present, ({ value = {} } = {}) => ({
+  const isTaken = !edited && Boolean(present);
+  const edit = useEdit(poll.loading ? undefined : [vhost, name], edited && present, ({ value = {} } = {}) => ({
     'ack-mode': value['ack-mode'] ?? 'on-confirm', ...textsOf(value, 'reconnect-delay'), ...valuesOf(value),
   }));
   const { values: f, on } = edit;
-  const store = async (value, noun) => {
+  const store = async (value) => {
     const others = Object.entries(edit.base?.value ?? {}).filter(([key]) => key !== 'reconnect-delay' && !shown.test(key));
     const all = { ...Object.fromEntries(others), 'ack-mode': f['ack-mode'], ...value, ...numbers(f, 'reconnect-delay') };
     const save = () => edit.save(at('parameters', component, vhost, name), { value: all });
     if (component === 'shovel') {
-      if (!await saveShovel({ path: at('shovels', vhost, name), body: { value: all } }, save, edit.base ? 'Change' : 'Add')) return;
+      if (!await saveShovel({ path: at('shovels', vhost, name), body: { value: all } }, save, edited ? 'Change' : 'Add')) return;
     } else await save();
-    say(`${noun} ${edit.base ? 'updated' : 'added'}`);
+    say(`${capital(noun)} ${edited ? 'updated' : 'added'}`);
+    if (edited) {
+      edited.done();
+      return;
+    }
     setName('');
     edit.restart();
   };
-  const hint = edit.base && `This name exists, and will be replaced${edit.base.value?.['src-exchange'] === undefined ? '' : `. ${keptBacklog}`}`;
-  const identity = (label) => html`
+  // A policymaker without the tag monitoring has no list of shovels, so this button is that user's way to edit one.
+  const editInstead = html`<button type="button" class="btn small" onClick=${() => editLink(component, vhost, name)}>Edit that ${noun}</button>`;
+  const naming = () => html`
     ${scope.several && html`<${Select} label="Virtual host" value=${vhost} set=${setVhost} options=${scope.vhosts} />`}
-    <${Field} label=${label} value=${name} set=${setName} required hint=${hint} wide=${!scope.several} />
-    <${Conflict} edit=${edit} />`;
+    <${Field} label=${`${capital(noun)} name`} value=${name} set=${setName} required wide=${!scope.several} />
+    ${isTaken && html`<div class="wide"><${Note} tone="warn" title="This name exists" action=${editInstead}>Choose another name for a new ${noun}.<//></div>`}`;
+  const form = (send, fields) => {
+    if (edited && !edit.base) return html`<${Loaded} poll=${poll}>${() => html`<${Note} tone="warn">This ${noun} has been deleted.<//>`}<//>`;
+    return html`
+      <${Form} send=${send} button=${`${edited ? 'Save' : 'Add'} ${noun}`} label=${`${edited ? 'Edit' : 'New'} ${noun}`} disabled=${isTaken}>
+        ${edited ? html`<${Conflict} edit=${edit} />` : naming()}
+        ${fields}
+      <//>`;
+  };
   const options = (prefetch) => html`
     <${Select} label="Acknowledge" value=${f['ack-mode']} set=${on('ack-mode')} options=${ackModes} />
     <${Field} label="Prefetch" value=${f[prefetch]} set=${on(prefetch)} placeholder="1000" ...${whole} />
     <${Field} label="Reconnect after (seconds)" value=${f['reconnect-delay']} set=${on('reconnect-delay')} placeholder="5" ...${whole} />`;
-  return { f, on, vhost, store, identity, options, old: edit.base?.value ?? {} };
+  return { f, on, vhost, store, form, options, old: edit.base?.value ?? {} };
 }
 
 function endValues(value, side) {
@@ -97,9 +123,9 @@ const shovelValues = (value) => ({
 });
 const shovelKeys = /^(src|dest)-(uri|queue|exchange|exchange-key|address|protocol|prefetch-count|concurrency|timeout|headers|signing-secret|dead-letter-on)$/;
 
-/** Creates or replaces a dynamic shovel. */
-export function AddShovel() {
-  const { f, on, vhost, store, identity, options, old } = useParameter('shovel', shovelValues, shovelKeys);
+/** @param {Mode} mode */
+function ShovelForm(mode) {
+  const { f, on, vhost, store, form, options, old } = useParameter('shovel', mode, shovelValues, shovelKeys);
   const posts = f['dest-kind'] === 'http';
   const oldEndpoint = isEndpoint(old) ? old : {};
   const here = vhost === '/' ? 'amqp://' : `amqp:///${encodeURIComponent(vhost)}`;
@@ -116,7 +142,7 @@ export function AddShovel() {
   const toEndpoint = () => ({
     ...endpointKeys(f, oldEndpoint), 'ack-mode': 'on-confirm', 'src-delete-after': undefined, 'dest-add-forward-headers': undefined,
   });
-  const send = () => store({ ...keysOf('src'), ...(posts ? toEndpoint() : toBroker()) }, 'Shovel');
+  const send = () => store({ ...keysOf('src'), ...(posts ? toEndpoint() : toBroker()) });
   const type = (side, label, choices) => html`<${Select} label=${`${label} type`} value=${f[`${side}-kind`]} set=${on(`${side}-kind`)} options=${choices} />`;
   const end = (side, label, keyHint) => html`
     <${Field} label=${`${label} ${f[`${side}-kind`]}`} value=${f[`${side}-name`]} set=${on(`${side}-name`)} required
@@ -129,33 +155,43 @@ export function AddShovel() {
     <${Select} label="Delete the shovel" value=${f['src-delete-after']} set=${on('src-delete-after')}
       options=${[['never', 'Never'], ['queue-length', 'After the messages that are there now']]} />
     <div class="wide"><${Tick} label="Record the way in the header x-shovelled" value=${f.headers} set=${on('headers')} /></div>`;
-  return html`
-    <${Form} send=${send} button="Add shovel" label="New shovel">
-      ${identity('Shovel name')}
-      ${type('src', 'Source', kinds)}
-      ${end('src', 'Source', 'The binding key; # takes everything from a topic exchange')}
-      ${type('dest', 'Destination', destinationKinds)}
-      ${posts ? html`<${EndpointFields} f=${f} on=${on} old=${oldEndpoint} />` : brokerFields()}
-    <//>`;
+  return form(send, html`
+    ${old['src-exchange'] !== undefined && html`<p class="wide muted">Messages that wait in its durable queue are kept.</p>`}
+    ${type('src', 'Source', kinds)}
+    ${end('src', 'Source', 'The binding key; # takes everything from a topic exchange')}
+    ${type('dest', 'Destination', destinationKinds)}
+    ${posts ? html`<${EndpointFields} f=${f} on=${on} old=${oldEndpoint} />` : brokerFields()}`);
 }
 
-/** Creates or replaces a federation upstream. */
-export function AddUpstream() {
-  const { f, on, store, identity, options, old } = useParameter('federation-upstream', (value) => ({
+/** @param {Mode} mode */
+function UpstreamForm(mode) {
+  const { f, on, store, form, options, old } = useParameter('federation-upstream', mode, (value) => ({
     uri: textOfURIs(value.uri), ...textsOf(value, 'prefetch-count', 'max-hops', 'expires', 'message-ttl'), trust: value['trust-user-id'] ?? false,
   }), /^(prefetch-count|max-hops|expires|message-ttl)$/);
   const send = () => store({
     uri: urisOf(f.uri, old.uri), 'trust-user-id': f.trust, ...numbers(f, 'prefetch-count', 'max-hops', 'expires', 'message-ttl'),
-  }, 'Upstream');
-  return html`
-    <${Form} send=${send} button="Add upstream" label="New upstream">
-      <p class="wide muted">Links start once a policy with the key federation-upstream or federation-upstream-set matches an exchange or a queue.</p>
-      ${identity('Upstream name')}
-      <${Field} label="Upstream URI" value=${f.uri} set=${on('uri')} wide required hint=${uriHint} />
-      ${options('prefetch-count')}
-      <${Field} label="Maximum hops" value=${f['max-hops']} set=${on('max-hops')} placeholder="1" ...${whole} hint="How many links a message of an exchange may cross" />
-      <${Field} label="Backlog expires (ms)" value=${f.expires} set=${on('expires')} ...${whole} hint="How long the upstream keeps the queue of a disconnected link" />
-      <${Field} label="Message TTL (ms)" value=${f['message-ttl']} set=${on('message-ttl')} ...${whole} hint="How long a message may wait in that queue" />
-      <div class="wide"><${Tick} label="Keep the user_id of messages" value=${f.trust} set=${on('trust')} /></div>
-    <//>`;
+  });
+  return form(send, html`
+    <${Field} label="Upstream URI" value=${f.uri} set=${on('uri')} wide required hint=${uriHint} />
+    ${options('prefetch-count')}
+    <${Field} label="Maximum hops" value=${f['max-hops']} set=${on('max-hops')} placeholder="1" ...${whole} hint="How many links a message of an exchange may cross" />
+    <${Field} label="Backlog expires (ms)" value=${f.expires} set=${on('expires')} ...${whole} hint="How long the upstream keeps the queue of a disconnected link" />
+    <${Field} label="Message TTL (ms)" value=${f['message-ttl']} set=${on('message-ttl')} ...${whole} hint="How long a message may wait in that queue" />
+    <div class="wide"><${Tick} label="Keep the user_id of messages" value=${f.trust} set=${on('trust')} /></div>
+    <p class="wide muted">Links start once a policy with the key federation-upstream or federation-upstream-set matches an exchange or a queue.</p>`);
 }
+
+/** Creates a dynamic shovel. */
+export const AddShovel = () => html`<${ShovelForm} scope=${useScope()} />`;
+
+/** Creates a federation upstream. */
+export const AddUpstream = () => html`<${UpstreamForm} scope=${useScope()} />`;
+
+/** @param {{component: keyof typeof components, vhost: string, name: string, done: () => void}} props */
+const EditDialog = ({ component, vhost, name, done }) => html`
+  <${Dialog} title=${`Edit the ${components[component].noun} “${name}”`} wide done=${done}>
+    <${components[component].form} edited=${{ vhost, name, done }} />
+  <//>`;
+
+/** Opens the form of a link that exists. @param {keyof typeof components} component @param {string} vhost @param {string} name */
+export const editLink = (component, vhost, name) => ask(EditDialog, { component, vhost, name });

@@ -1,5 +1,5 @@
 /** Shovels and federation links: their state, and the forms that create them. */
-import { html, useMemo, useRef } from '../core/dom.js';
+import { html, cx, useMemo, useRef } from '../core/dom.js';
 import { at, request } from '../core/api.js';
 import { del } from '../core/deletion.js';
 import { may } from '../core/session.js';
@@ -11,12 +11,21 @@ import { attempt, confirm, say, useOneAtATime } from '../ui/dialog.js';
 import { confirmChange, previewOf } from '../ui/change-preview.js';
 import { useScope } from '../ui/shell.js';
 import { FindingNotes, pageOf } from '../ui/finding-notes.js';
-import { AddShovel, AddUpstream } from './link-forms.js';
+import { AddShovel, AddUpstream, editLink } from './link-forms.js';
 
 const isShovel = (l) => l.kind === 'shovel';
 const nameOf = (l) => (isShovel(l) ? l.name : `${l.details.exchange ?? l.details.queue} from ${l.details.upstream}`);
 const keyOf = (l) => JSON.stringify([l.kind, l.vhost, l.name, l.static && l.node]);
-const stateOf = (l) => (l.blocked && l.state === 'running' ? 'blocked' : l.state);
+
+/** Whether an HTTP shovel's last request has failed. @param {{details: Record<string,string>}} link */
+const wasRefused = ({ details }) => Boolean(details.last_answer) && !/^2\d\d\b/.test(details.last_answer);
+
+// stateOf calls a shovel failing while it tries a message again, or if its endpoint has not accepted any message yet.
+function stateOf(l) {
+  if (l.state !== 'running') return l.state;
+  if (l.blocked) return 'blocked';
+  return wasRefused(l) && (l.counters.failing_attempts > 0 || !l.counters.forwarded) ? 'failing' : l.state;
+}
 
 // withoutLogin hides the passwords in a URI, which are before the host and in the query.
 const withoutLogin = (uri) => String(uri).replace(/\/\/.*@/s, '//').replace(/\?.*/s, '');
@@ -38,7 +47,7 @@ function endsOf({ kind, details: d }) {
 
 /** @param {string[]} lines */
 const twoLines = ([first, second]) => html`
-  <span class="clip narrow wrapped" title=${first}>${first}</span><span class="sub narrow" title=${second}>${second}</span>`;
+  <span class="clip narrow wrapped" title=${first}>${first}</span><span class="sub wraps">${second}</span>`;
 
 const kindOf = (l) => (isShovel(l) ? `${l.static ? 'static ' : ''}shovel` : 'federation');
 const onNode = (l) => html`<span class="sub narrow" title=${l.node}>on ${l.node}</span>`;
@@ -55,7 +64,9 @@ const unroutable = ({ counters }) => counters.unroutable > 0 && html`
 
 /** @param {{details: Record<string,string>, counters: Record<string,number>}} link */
 const lastAnswer = ({ details, counters }) => details.last_answer && html`
-  <span class="sub wraps last-error" title=${time(counters.last_answer_at)}>Last answer: ${details.last_answer}</span>`;
+  <span class=${cx('sub wraps last-error', wasRefused({ details }) && 'refused')} title=${time(counters.last_answer_at)}>
+    Last answer: ${details.last_answer}
+  </span>`;
 
 /** What a link has sent again, or has set aside. @param {{counters: Record<string,number>}} link */
 function setbacks({ counters }) {
@@ -147,7 +158,8 @@ function Actions({ link }) {
   });
   const verb = isPaused ? 'Resume' : 'Pause';
   return html`
-    <div class="row own-line">
+    <div class="own-line link-actions">
+      ${isShovel(link) && html`<button type="button" class="btn small" aria-label=${`Edit ${name}`} onClick=${() => editLink('shovel', vhost, name)}>Edit</button>`}
       ${isShovel(link) && html`<button type="button" class="btn small" aria-label=${`${verb} ${name}`} onClick=${toggle}>${verb}</button>`}
       ${!(isShovel(link) && isPaused) && html`<button type="button" class="btn small" aria-label=${`Restart ${nameOf(link)}`} onClick=${restart}>Restart</button>`}
       ${isShovel(link) && html`<button type="button" class="btn danger small" aria-label=${`Delete ${name}`} onClick=${remove}>Delete</button>`}
@@ -168,7 +180,11 @@ function Upstreams({ vhost }) {
     { id: 'uri', label: 'Broker', cell: (u) => html`<span class="clip wrapped">${[u.value?.uri ?? []].flat().map(withoutLogin).join(', ')}</span>` },
     {
       id: 'act', label: '', act: true,
-      cell: (u) => html`<button type="button" class="btn danger small" aria-label=${`Delete upstream ${u.name}`} onClick=${() => remove(u)}>Delete</button>`,
+      cell: (u) => html`
+        <div class="own-line link-actions">
+          <button type="button" class="btn small" aria-label=${`Edit upstream ${u.name}`} onClick=${() => editLink('federation-upstream', u.vhost, u.name)}>Edit</button>
+          <button type="button" class="btn danger small" aria-label=${`Delete upstream ${u.name}`} onClick=${() => remove(u)}>Delete</button>
+        </div>`,
     },
   ].filter(Boolean);
   return html`

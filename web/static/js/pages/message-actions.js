@@ -61,8 +61,8 @@ const rollBack = (target, m) => confirm({
 
 const CopyDialog = ({ vhost, queue, message, done }) => html`
   <${Dialog} title="Publish a corrected copy" wide done=${done}>
-    <p class="muted">The original stays in the queue. Every queue that is bound with this key gets the copy,
-      without the history of deaths. That queue’s TTL and limits apply to the copy again.</p>
+    <p class="muted">The original stays in the queue. The copy has no history of deaths,
+      and the TTL and limits of each queue that gets it apply again.</p>
     <${Publish} vhost=${vhost} queue=${queue} original=${message} />
   <//>`;
 

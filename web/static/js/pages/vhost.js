@@ -7,6 +7,7 @@ import { go, href } from '../core/router.js';
 import { bytes, plural } from '../core/format.js';
 import { tagList } from '../domain/users.js';
 import { Page, Card, Facts, Loaded, State, Badge } from '../ui/parts.js';
+import { previewOf } from '../ui/change-preview.js';
 import { Icon } from '../ui/icons.js';
 import { useRange, RangePick } from '../ui/period.js';
 import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
@@ -45,16 +46,18 @@ export function VhostPage({ name }) {
   const queues = usePoll(at('queues', name) + '?page=1&page_size=1&columns=name');
   const someDown = useFindings().cluster.data?.queues_down > 0;
   const v = poll.data;
-  const remove = () => confirmLoss(path, ({ messages = 0 }) => withBin({ vhost: name }, expected, {
+  const askToRemove = (links) => confirmLoss(path, ({ messages = 0 }) => withBin({ vhost: name }, expected, {
     title: `Delete the virtual host “${name}”?`, action: 'Delete virtual host', word: name, messages,
     lost: [
       queues.data ? plural(queues.data.total_count, 'queue') : 'all its queues',
       plural(messages, 'message') + (someDown ? ', and those in queues that are unavailable now' : ''),
       'all its exchanges, bindings, policies, limits and permissions', 'clients in it are disconnected',
+      ...links.map((note) => note.text),
     ],
     run: (params) => del(path, { params, parts: [at('queues', name)] }),
     said: `Virtual host “${name}” deleted`, next: () => go(href(['vhosts'])),
   }));
+  const remove = () => attempt(async () => askToRemove((await previewOf({ path: `${path}/deletion` })).notes));
   return html`
     <${Page} title=${name} crumbs=${[['Virtual hosts', '#/vhosts']]} lead=${v?.description} tags=${tagList(v?.tags).map((t) => html`<${Badge}>${t}<//>`)}
       actions=${html`

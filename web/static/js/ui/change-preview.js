@@ -32,7 +32,7 @@ export const previewOf = (change, params, signal) => post(`/preview${change.path
 export async function confirmChange(change, preview, question) {
   let fix;
   const more = (close) => html`
-    ${preview.links?.map((text) => html`<${Note} key=${text} tone="warn" title="A link to be started">${text}<//>`)}
+    ${preview.links?.map((text) => html`<${Note} key=${text} tone="warn" title="A new or changed link">${text}<//>`)}
     <${Notes} notes=${preview.notes} />
     <${Fixes} fixes=${preview.fixes} choose=${(chosen) => { fix = chosen; close(false); }} />
     <${Objects} change=${change} first=${preview} />`;
@@ -68,6 +68,7 @@ function noteTitle(n) {
     case 'skipped': return `${count(n.count)} ${one ? 'binding is' : 'bindings are'} skipped`;
     case 'unusable_hash': return `${count(n.count)} ${one ? 'user' : 'users'} cannot log in`;
     case 'in_use': return 'This exchange is in use';
+    case 'used_by_link': return 'A link depends on it';
     case 'renames': return 'The cluster gets another name';
     case 'same_settings': return `“${n.winner}” already has these settings`;
     case 'tie': return `Loses a tie with “${n.winner}”`;

@@ -62,7 +62,7 @@ const stateTones = {
   running: 'ok', live: 'ok', up: 'ok', idle: '', single_active: 'ok', enabled: 'ok',
   paused: 'warn', restarted: 'warn',
   draining: 'warn', flow: 'warn', blocking: 'warn', terminated: 'warn', syncing: 'warn', starting: 'warn', tuning: 'warn', opening: 'warn', waiting: '', closing: 'warn',
-  blocked: 'bad', error: 'bad', down: 'bad', crashed: 'bad', stopped: 'bad', minority: 'bad',
+  blocked: 'bad', failing: 'bad', error: 'bad', down: 'bad', crashed: 'bad', stopped: 'bad', minority: 'bad',
   leaderless: 'bad', nodedown: 'bad', suspected_down: 'bad', closed: 'bad',
 };
 

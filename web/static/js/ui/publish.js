@@ -5,7 +5,7 @@ import { useKept } from '../core/kept.js';
 import { refresh } from '../core/poll.js';
 import { session } from '../core/session.js';
 import { blankDraft, draftOf, edited, lineOf } from '../domain/exact.js';
-import { Form, Field, Select } from './forms.js';
+import { Form, Field, Radios, Select } from './forms.js';
 import { ArgumentsEditor } from './arguments.js';
 import { Note } from './parts.js';
 
@@ -64,7 +64,16 @@ function deathOf(message) {
   return Array.isArray(deaths) ? deaths.find((d) => d?.reason !== 'expired') ?? deaths[0] : undefined;
 }
 
-// copyOf returns the draft of a copy. A dead letter is addressed as a redrive would address it.
+/** Where the copy of a dead letter can go. @param {string} queue the one that gave the message up */
+const returnsTo = (queue) => [
+  ['queue', 'Source queue', `Only “${queue}” gets the copy, with that name as its routing key`],
+  ['exchange', 'Original exchange', 'The copy keeps its routing key, and every queue that is bound with that key gets it'],
+];
+
+// onlyTo addresses a draft to one queue. The default exchange would take the keys in CC and BCC for the names of further queues.
+const onlyTo = (queue, draft) => ({ ...draft, exchange: '', key: queue, headers: draft.headers.filter((h) => h.name !== 'CC' && h.name !== 'BCC') });
+
+// copyOf returns the draft of a copy. A dead letter has the exchange and the key with which it had reached its source queue.
 function copyOf(message) {
   const [draft, death] = [draftOf(message.exact), deathOf(message)];
   return { ...draft, exchange: exchangeName(death?.exchange ?? draft.exchange), key: death?.['routing-keys']?.[0] ?? draft.key };
@@ -80,19 +89,23 @@ export function Publish({ vhost, exchange = '', queue, original }) {
     () => (original ? copyOf(original) : blankDraft(exchange, queue ?? '')));
   const [firstMode] = useState(draft.mode);
   const [answer, setAnswer] = useState(null);
+  const source = deathOf(original)?.queue;
+  const [way, setWay] = useState(typeof source === 'string' ? 'queue' : 'exchange');
   const on = (name) => (value) => setDraft((old) => ({ ...old, [name]: value }));
   const type = (text) => setDraft((old) => ({ ...old, body: edited(old.body, text) }));
   const send = async () => {
     setAnswer(null);
-    const path = at('exchanges', vhost, exchangeName(draft.exchange), 'messages');
-    setAnswer(await post(path + query({ queue: deathOf(original)?.queue ?? queue }), new Blob([lineOf(draft)])));
+    const addressed = way === 'queue' ? onlyTo(source, draft) : draft;
+    const path = at('exchanges', vhost, exchangeName(addressed.exchange), 'messages');
+    setAnswer(await post(path + query({ queue: source ?? queue }), new Blob([lineOf(addressed)])));
     refresh();
   };
   const isUsual = modes.some(([mode]) => mode === firstMode);
   return html`
     <${Form} send=${send} button="Publish message" label="Publish message">
-      ${original && html`<${Field} label="Exchange" value=${draft.exchange} set=${on('exchange')} required />`}
-      ${(original || queue === undefined) && html`<${Field} label="Routing key" value=${draft.key} set=${on('key')} />`}
+      ${typeof source === 'string' && html`<${Radios} label="Send the copy to" value=${way} set=${setWay} options=${returnsTo(source)} cards />`}
+      ${original && way === 'exchange' && html`<${Field} label="Exchange" value=${draft.exchange} set=${on('exchange')} required />`}
+      ${(original || queue === undefined) && way === 'exchange' && html`<${Field} label="Routing key" value=${draft.key} set=${on('key')} />`}
       <${Select} label="Delivery mode" value=${draft.mode} set=${on('mode')}
         options=${isUsual ? modes : [...modes, [firstMode, 'Unchanged – not persistent']]} />
       <${Select} label="Payload encoding" value=${draft.encoding} set=${on('encoding')} options=${[['string', 'Text'], ['base64', 'Base64']]} />
