@@ -11,6 +11,9 @@ type Peak struct {
 	Messages uint32 `json:"m"`
 }
 
+// End returns when the peak's period ends, in Unix milliseconds by the steady clock of the queue's node.
+func (p Peak) End() int64 { return (int64(p.Period) + 1) * peakPeriod }
+
 // Peaks has the last two periods in which a queue changed, the earlier one first. A queue may fill up and run empty between
 // two samples, which would then show nothing. Every node takes its own samples, so a reader cannot reset the peaks. A reader
 // that comes once in each period misses none.

@@ -71,10 +71,16 @@ func (o *peer) fill(v *Node) {
 	if p := o.snapshot; p != nil {
 		v.Known, v.At, v.NodeView, v.Store, v.Churn, v.Listeners = true, p.at, p.Node, p.Store, p.Churn, p.Listeners
 		v.Webhook, v.Signs = p.Webhook, p.Signs
-		if !v.Clock.IsZero() {
-			v.ahead = v.Clock.Sub(steady.Now()) + time.Since(p.at)
-		}
+		v.ahead = p.ahead()
 	}
+}
+
+// ahead returns how far the steady clock of the snapshot's node is ahead of this node's.
+func (p *snapshot) ahead() time.Duration {
+	if p.Node.Clock.IsZero() {
+		return 0
+	}
+	return p.Node.Clock.Sub(steady.Now()) + time.Since(p.at)
 }
 
 // SaidAt returns the time of a node's last answer, or the current time for this node.

@@ -6,6 +6,7 @@ import (
 
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
+	"amqpd/internal/plumbing/steady"
 )
 
 // Queue returns a queue's current state, or the state that its node last reported. If that node is
@@ -144,30 +145,59 @@ func (q *queueState) outdated(view *meta.View) bool {
 func (a *All) NodeOf(d *meta.Queue) string { return a.own.NodeOf(d) }
 
 // Cursor records which changes a caller of VisitQueues has seen.
-type Cursor struct{ own, others uint64 }
+type Cursor struct {
+	own, others uint64
+	peaksFrom   time.Time // on the steady clock; a peak whose period has ended before is no news
+}
+
+// peakDelay is how long before the previous visit a peak may have ended and still count, because its node may have
+// answered too late for that visit.
+const peakDelay = 5 * time.Second
 
 // VisitQueues is [broker.Broker.VisitQueues] for all nodes. Queues of other nodes are as of the last
 // Look.
+//
+// An idle queue keeps its last peaks for ever, and its node reports them anew after a restart of this node or a partition.
+// So the peaks from before the first visit, or from long before the previous one, are left out.
 func (a *All) VisitQueues(c Cursor, f func(*broker.QueueSample) bool) Cursor {
-	next := Cursor{own: a.own.VisitQueues(c.own, f), others: a.round.Add(1)}
-	var list []*queueState
+	now := steady.Now()
+	next := Cursor{own: a.own.VisitQueues(c.own, f), others: a.round.Add(1), peaksFrom: cmp.Or(c.peaksFrom, now)}
+	if recent := now.Add(-peakDelay); recent.After(next.peaksFrom) {
+		next.peaksFrom = recent
+	}
+	type changed struct {
+		*queueState
+		peaksFrom int64 // Unix ms, by the clock of the queue's node
+	}
+	var list []changed
 	a.each(func(p *snapshot) {
+		peaksFrom := c.peaksFrom.Add(p.ahead()).UnixMilli()
 		for _, q := range p.queues {
 			if q.round >= c.others {
-				list = append(list, q)
+				list = append(list, changed{q, peaksFrom})
 			}
 		}
 	})
 	view := a.own.Definitions()
 	for _, q := range list {
 		if d, found := view.QueueByID(q.ID); found && !q.outdated(view) {
-			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts, Peaks: q.Peaks}
+			s := broker.QueueSample{ID: q.ID, Vhost: d.Vhost, Name: d.Name, QueueCounts: q.QueueCounts, Peaks: peaksAfter(q.Peaks, q.peaksFrom)}
 			if !f(&s) {
 				break
 			}
 		}
 	}
 	return next
+}
+
+// peaksAfter clears the counts of the peaks that had ended by a time in Unix ms.
+func peaksAfter(peaks broker.Peaks, from int64) broker.Peaks {
+	for i, p := range peaks {
+		if p.End() <= from {
+			peaks[i] = broker.Peak{Period: p.Period}
+		}
+	}
+	return peaks
 }
 
 // Heads reads the timestamps of first messages for one response; see [broker.Heads].
