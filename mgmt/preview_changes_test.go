@@ -80,6 +80,8 @@ const (
 	ordersTTL    = `{"pattern":"^orders\\.","definition":{"message-ttl":3600000}}`
 	addMirroring = "Add mirroring to “ttl”: Only one policy applies to a queue. To mirror 1 queue and keep the settings of “ttl”, " +
 		"add the mirroring to that policy (ha-mode: all, ha-sync-mode: automatic)."
+	copyTTL = "Copy the keys of “ttl”: Only one policy applies, so this one would hide “ttl”. " +
+		"To keep those settings, copy them into this policy (message-ttl: 3600000)."
 	lostMirrors = "orders.eu will lose 2 of its 3 replicas, and will no longer survive the loss of a node."
 )
 
@@ -90,7 +92,7 @@ func TestPreview_TieAndPriority(t *testing.T) {
 	n.want(201, "", "PUT", "/api/policies/%2F/ttl", ordersTTL)
 	p := n.wantSaid("/policies/%2F/ha-all", mirrorOrders,
 		"tie: “ha-all” will not apply to orders.eu. Only one policy applies, and “ttl” has the same priority, 0. In a tie, the name that sorts last wins.",
-		addMirroring,
+		addMirroring, copyTTL+" It then needs the priority 1.",
 		"Use priority 1: With the priority 1, this policy applies instead of “ttl”. Repeat here the keys that must stay.")
 	if p.Queues["matched"] != 1 || p.Queues["governed"] != 0 || p.Queues["changes"] != 0 {
 		t.Errorf("the totals are %v", p.Queues)
@@ -98,6 +100,7 @@ func TestPreview_TieAndPriority(t *testing.T) {
 	if fixed := n.wantSaid("/policies/%2F/ha-all", asJSON(p.Fixes[1].Policy)); fixed.Queues["governed"] != 1 {
 		t.Errorf("with the fix, the totals are %v", fixed.Queues)
 	}
+	n.wantSaid("/policies/%2F/ha-all", asJSON(p.Fixes[2].Policy), copyTTL)
 	single := n.wholePreview("/policies/%2F/one", `{"pattern":"^orders","priority":-1,"definition":{"ha-mode":"exactly","ha-params":1}}`, 100)
 	if strings.Contains(asJSON(single.Fixes), "To mirror") {
 		t.Errorf("a policy for one replica gets the fixes %s", asJSON(single.Fixes))
@@ -190,7 +193,8 @@ func TestPreview_LossOfASafetyNet(t *testing.T) {
 	if p.Exchanges["may_drop_messages"] != 1 || !slices.Equal(p.Items[0].Warnings, p.Warnings) {
 		t.Errorf("the totals are %v, and the items %+v", p.Exchanges, p.Items)
 	}
-	n.wantSaid("/policies/%2F/later", fmt.Sprintf(events, `"federation-upstream-set":"all"`), unrouted)
+	n.wantSaid("/policies/%2F/later", fmt.Sprintf(events, `"federation-upstream-set":"all"`), unrouted,
+		"Copy the keys of “ae”: Only one policy applies, so this one would hide “ae”. To keep those settings, copy them into this policy (alternate-exchange: rest).")
 	n.wantSaid("/policies/%2F/ae", fmt.Sprintf(events, `"alternate-exchange":"other"`))
 
 	n.wantSaid("/policies/%2F/dlx/deletion", "", "jobs will lose its dead-letter exchange, so it will drop messages that are rejected or expire.")

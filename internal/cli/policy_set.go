@@ -207,6 +207,8 @@ func (p *changePreview) hints(keepsMirroring bool) (hints []string) {
 			hints = append(hints, fix.Text+" The flag --keep-mirroring does that.")
 		case fix.Kind == "add_mirroring":
 			hints = append(hints, fmt.Sprintf("%s Set the policy %q to: %s", fix.Text, fix.Policy.Name, formatPairs(fix.Policy.Definition)))
+		case fix.Kind == "copy_keys" || fix.Kind == "second_policy":
+			hints = append(hints, fmt.Sprintf("%s Use: %s --priority %d", fix.Text, formatPairs(fix.Policy.Definition), fix.Policy.Priority))
 		case fix.Kind == "raise_priority":
 			hints = append(hints, fmt.Sprintf("%s Use --priority %d.", fix.Text, fix.Policy.Priority))
 		default:

@@ -4,7 +4,7 @@
 //	command ─► broker.Trial ─► Of ─► Preview ─► Warnings, Notes   sentences for a person    words.go, loss_words.go, links.go
 //	           a scratch copy         │          Entries           a page of the details     entry.go
 //	                                  │          StartedLinks      shovels and federation    links.go, shovels.go
-//	                                  └────────► Fixes             better policies           fixes.go
+//	                                  └────────► Fixes             better policies           fixes.go, fixes_hidden.go
 //	transfer ─► broker.Agent.TryTransfer ─► OfTransfer             destinations and losses   transfer.go
 //
 // The package decides nothing about policies itself. A [broker.Trial] matches, resolves and places each queue with the

@@ -21,12 +21,16 @@ type Fix struct {
 	Policy policy.Policy `json:"policy"`
 	// Priority is what the previewed policy must get for AddMirroring, if it would otherwise outrank Policy.
 	Priority *int `json:"priority,omitempty"`
+
+	source string // for CopyKeys, the policy that has the keys
 }
 
 // The kinds of fixes.
 const (
 	KeepMirroring = "keep_mirroring" // copy the mirroring keys of the policy that the queues have now
 	AddMirroring  = "add_mirroring"  // copy the mirroring keys into a policy that competes for the queues
+	CopyKeys      = "copy_keys"      // copy the keys of the policy that would be hidden
+	SecondPolicy  = "second_policy"  // put the mirroring into a copy of the policy, under another name
 	AddKey        = "add_key"        // add the key without which classic queues ignore the policy
 	RemoveKeys    = "remove_keys"    // remove the keys for which a queue type ignores the policy
 	RaisePriority = "raise_priority" // outrank the policies that apply instead
@@ -38,18 +42,20 @@ const companionValue = 1000
 // Try applies a command to a scratch copy of the definitions.
 type Try func(meta.Command) (*broker.Trial, error)
 
-// Fixes returns the ways out, if the change sets a policy that removes replicas or does not apply where it is meant to. Each
-// has been tried, and has helped.
+// Fixes returns the ways out, if the change sets a policy that removes replicas, hides the keys of another policy,
+// or does not apply where it is meant to. Each has been tried, and has helped.
 func (p *Preview) Fixes(try Try) []Fix {
 	fixes := []Fix{}
 	put, setsPolicy := p.change.Command.(meta.PutPolicy)
 	if !setsPolicy {
 		return fixes
 	}
+	proposals := []func(policy.Policy) *Fix{p.keepMirroring, p.supportKeys, p.raisePriority}
 	if !put.Operator {
+		proposals = slices.Insert(proposals, 0, p.secondPolicy, p.copyKeys)
 		fixes = append(fixes, p.addMirroring(&put.Policy, try)...)
 	}
-	for _, propose := range []func(policy.Policy) *Fix{p.keepMirroring, p.supportKeys, p.raisePriority} {
+	for _, propose := range proposals {
 		draft := put.Policy
 		draft.Definition = maps.Clone(draft.Definition)
 		fix := propose(draft)
@@ -63,7 +69,7 @@ func (p *Preview) Fixes(try Try) []Fix {
 		}
 		fixed := Of(Change{Trial: trial, Vhosts: p.change.Vhosts, Command: command})
 		if p.isImprovedBy(fixed, fix.Kind) {
-			fix.Text += p.sideEffects(fixed, fix.Kind)
+			fix.Text += p.sideEffects(fixed, fix)
 			fixes = append(fixes, *fix)
 		}
 	}
@@ -73,16 +79,24 @@ func (p *Preview) Fixes(try Try) []Fix {
 func (p *Preview) governed() int { return p.Queues.Governed + p.Exchanges.Governed }
 
 func (p *Preview) isImprovedBy(fixed *Preview, kind string) bool {
-	if kind == KeepMirroring {
+	switch kind {
+	case KeepMirroring:
 		return fixed.Queues.ByEffect[LosesReplicas] < p.Queues.ByEffect[LosesReplicas]
+	case CopyKeys:
+		return fixed.governed() >= max(p.governed(), 1)
+	case SecondPolicy:
+		return fixed.Queues.Governed > 0
 	}
 	return fixed.governed() > p.governed()
 }
 
 // sideEffects describes what a fix does besides its purpose.
-func (p *Preview) sideEffects(fixed *Preview, kind string) (text string) {
+func (p *Preview) sideEffects(fixed *Preview, fix *Fix) (text string) {
+	if fix.Kind == CopyKeys {
+		text = fixed.spreadOfKeys(fix.source)
+	}
 	was, is := &p.Queues.ByEffect, &fixed.Queues.ByEffect
-	if more := is[GainsReplicas] - was[GainsReplicas]; more > 0 && kind == KeepMirroring {
+	if more := is[GainsReplicas] - was[GainsReplicas]; more > 0 && fix.Kind == KeepMirroring {
 		text += fmt.Sprintf(" %s will get more replicas too.", Plural(more, "other queue"))
 	}
 	if more := is[NotGoverned] - was[NotGoverned]; more > 0 {
@@ -181,14 +195,10 @@ func (o *object) rivalOf(draft *policy.Policy) *policy.Policy {
 
 // copyMirroring copies the mirroring keys that a definition lacks, and lists them with their values.
 func copyMirroring(to, from policy.Definition) string {
-	var copied []string
-	for _, key := range slices.Sorted(maps.Keys(from)) {
-		if _, chosen := to[key]; policy.IsMirroring(key) && !chosen {
-			to[key] = from[key]
-			copied = append(copied, fmt.Sprint(key, ": ", from[key]))
-		}
-	}
-	return strings.Join(copied, ", ")
+	return copyInto(to, from, slices.DeleteFunc(slices.Sorted(maps.Keys(from)), func(key string) bool {
+		_, chosen := to[key]
+		return chosen || !policy.IsMirroring(key)
+	}))
 }
 
 // supportKeys makes the policy acceptable to a queue type that ignores it. A key is removed only if the policy has no use
@@ -243,12 +253,17 @@ func with(p *policy.Policy, key string, value any) policy.Policy {
 	return changed
 }
 
-// raisePriority outranks the policies that win a tie. It outranks those with a higher priority only if the policy would apply
-// to nothing, because a broad policy below narrow ones is usually intended.
+// needsPriority reports whether a fix should outrank the winner of an obstacle. That is so for a tie. For a winner with a higher
+// priority it is so only if the policy would apply to nothing, because a broad policy below narrow ones is usually intended.
+func (p *Preview) needsPriority(o obstacle) bool {
+	return (o.reason == Tie || (o.reason == LowerPriority && p.governed() == 0)) && o.winner.Priority < math.MaxInt
+}
+
+// raisePriority outranks the policies that keep a draft from its objects.
 func (p *Preview) raisePriority(draft policy.Policy) *Fix {
 	var rivals []string
 	for _, o := range p.obstacles().keys {
-		if (o.reason == Tie || (o.reason == LowerPriority && p.governed() == 0)) && o.winner.Priority < math.MaxInt {
+		if p.needsPriority(o) {
 			draft.Priority = max(draft.Priority, o.winner.Priority+1)
 			rivals = append(rivals, quoted(o.winner.Name))
 		}

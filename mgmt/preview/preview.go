@@ -84,6 +84,7 @@ type Preview struct {
 
 	change  Change
 	objects []object // worst first, then queues before exchanges, then by virtual host and name
+	idle    grouping[idleKey]
 
 	before, after *topology // of the virtual host that is being compared
 }
@@ -97,7 +98,7 @@ type object struct {
 	losses   []loss
 	dropped  int64          // messages that are removed at once, as far as they can be counted
 	obstacle obstacle       // if it has the effect NotGoverned
-	had      *policy.Policy // the policy of a queue before the change, or nil
+	had      *policy.Policy // the policy before the change, or nil
 }
 
 func (o *object) name() string {
@@ -173,6 +174,7 @@ func (p *Preview) compareQueue(d *meta.Queue, s *subjects) {
 	} else if before.Queue != nil && p.change.Deletes {
 		p.findLosses(o, &before, &after)
 	}
+	p.findIdleKeys(o, &after)
 	p.objects = p.Queues.add(p.objects, o)
 }
 
@@ -193,7 +195,7 @@ func (p *Preview) inForce(o *broker.QueueOutcome) policy.Definition {
 
 func (p *Preview) compareExchange(x *meta.Exchange, s *subjects) *object {
 	before, after := p.change.ExchangePolicy(x)
-	o := &object{exchange: x}
+	o := &object{exchange: x, had: before}
 	s.judge(o, &p.Exchanges, x.Name, policy.TargetExchange, [2]*policy.Policy{after})
 	if _, existed := p.change.Before.Exchange(x.Vhost, x.Name); !existed {
 		o.effects.addIf(true, Created)

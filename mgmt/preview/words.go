@@ -129,7 +129,8 @@ type Note struct {
 
 // Notes names what an import leaves unchanged, and explains the effect NotGoverned. There is one note for all objects that have the same reason.
 func (p *Preview) Notes() []Note {
-	all, notes := p.obstacles(), append(p.renamingNotes(), slices.Concat(p.hashNotes(), p.existingNotes(), p.skippedBindingNotes(), p.inUseNotes(), p.linkNotes())...)
+	notes := append(p.renamingNotes(), slices.Concat(p.hashNotes(), p.existingNotes(), p.skippedBindingNotes(), p.inUseNotes(), p.linkNotes(), p.idleKeyNotes())...)
+	all := p.obstacles()
 	for _, k := range all.keys[:min(len(all.keys), maxSentences)] {
 		notes = append(notes, p.note(k, all.groups[k]))
 	}

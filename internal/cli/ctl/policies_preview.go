@@ -73,7 +73,7 @@ func (c *call) warnOf(p *changePreview, definition json.RawMessage) {
 		fmt.Fprintf(c.Err, "Warning: %s\n", text)
 	}
 	for _, fix := range p.Fixes {
-		fmt.Fprintf(c.Err, "Hint: %s Set “%s” again with --priority %d and the definition %s\n",
+		fmt.Fprintf(c.Err, "Hint: %s Set “%s” with --priority %d and the definition %s\n",
 			fix.Text, fix.Policy.Name, fix.Policy.Priority, compact(fix.Policy.Definition))
 	}
 }

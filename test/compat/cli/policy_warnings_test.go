@@ -14,12 +14,13 @@ func TestPolicyWarnings(t *testing.T) {
 	n.Ask("PUT", "/api/queues/%2F/orders", `{"durable":true}`)
 	n.Ask("POST", "/api/exchanges/%2F/amq.default/publish", `{"properties":{},"routing_key":"orders","payload":"m","payload_encoding":"string"}`)
 	const addMirroring = `Hint: .*add the mirroring to that policy.*\{"ha-mode":"all","message-ttl":60000\}\n`
+	const copyKeys = `Hint: .*would hide “ttl”.*--priority 1 .*\{"ha-mode":"all","message-ttl":60000\}\n`
 	for _, c := range []struct{ line, warning, policy string }{
 		{`set_policy mirror ^orders {"ha-mode":"all"}`, "", "mirror"},
 		{`set_policy ttl ^orders {"message-ttl":60000}`, `Warning: orders will lose 1 of its 2 replicas.*\nHint: .*\{"ha-mode":"all","message-ttl":60000\}\n`, "ttl"},
-		{`set_policy ha ^orders {"ha-mode":"all"}`, `Warning: “ha” will not apply to orders.*\n` + addMirroring + `Hint: .*--priority 1 .*\n`, "ttl"},
+		{`set_policy ha ^orders {"ha-mode":"all"}`, `Warning: “ha” will not apply to orders.*\n` + addMirroring + copyKeys + `Hint: .*--priority 1 .*\n`, "ttl"},
 		{`set_policy ha ^orders {"max-length":9} --priority=-1`, "", "ttl"},
-		{`set_policy ha ^orders {"ha-mode":"all"} --priority=-1`, `Warning: “ha” will not apply to orders.*higher priority 0\.\n` + addMirroring + `Hint: .*--priority 1 .*\n`, "ttl"},
+		{`set_policy ha ^orders {"ha-mode":"all"} --priority=-1`, `Warning: “ha” will not apply to orders.*higher priority 0\.\n` + addMirroring + copyKeys + `Hint: .*--priority 1 .*\n`, "ttl"},
 		{`set_policy ha ^orders {"message-ttl":60000}`, "", "ttl"}, // the winner has the same settings
 		{`clear_policy ha`, "", "ttl"},
 		{`clear_policy ttl`, "", "mirror"},
