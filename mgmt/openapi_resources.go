@@ -123,7 +123,7 @@ var resourceSchemas = []resourceSchema{
 			{name: "description", kind: "string", doc: "A text for operators"},
 			{name: "tags", kind: "array", doc: "Labels"},
 			{name: "tracing", kind: "boolean", doc: "Whether the firehose is on"},
-			{name: "default_queue_type", kind: "string", doc: "For queues that name none", choices: []string{"classic", "quorum", "stream", "undefined"}},
+			{name: "default_queue_type", kind: "string", doc: "For queues that name none; undefined returns to the node's default", choices: []string{"classic", "quorum", "stream", "undefined"}},
 		},
 		shown: []input{nameField, {name: "protected_from_deletion", kind: "boolean", doc: "Whether its deletion is refused"}},
 		set:   []string{"PUT /api/vhosts/{vhost}"}, get: []string{"GET /api/vhosts/{vhost}"}, list: []string{"GET /api/vhosts"},

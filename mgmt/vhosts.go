@@ -149,7 +149,11 @@ func (b body) vhost(v *meta.Vhost) (err error) {
 		if err != nil {
 			return err
 		}
-		if kind == "" || kind == "undefined" {
+		if kind == "" {
+			continue
+		}
+		if kind == "undefined" { // as in a definitions file, this returns to the node's default
+			v.DefaultQueueType = ""
 			continue
 		}
 		if _, known := policy.ParseKind(kind); !known {
