@@ -1,6 +1,7 @@
 package mgmt
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -26,6 +27,8 @@ type findingsMonitor struct {
 	sampled chan struct{} // has an element if there is a new sample of the rates
 	alarmed chan struct{} // has an element if an alarm of this node has gone on or off
 	last    atomic.Pointer[checkResult]
+	// inherited has the beginnings of the findings that have lasted through this node's restart; see timeline.Recorder.Inherited.
+	inherited atomic.Pointer[map[string]int64]
 
 	checking chan struct{} // has an element during a check
 	sources  findingSources
@@ -45,6 +48,7 @@ func newFindingsMonitor(s *Server) *findingsMonitor {
 	mo.alarmed = make(chan struct{}, 1)
 	mo.sources.routing = findings.NewRoutingWatch(steady.Now().UnixMilli())
 	mo.last.Store(&checkResult{Report: findings.Report{Partial: true}})
+	mo.inherited.Store(&map[string]int64{})
 	return mo
 }
 
@@ -110,12 +114,15 @@ func (mo *findingsMonitor) check() *checkResult {
 	r.At, r.Findings = snapshot.Date, findings.Check(snapshot)
 	r.limits = snapshot.Limits
 	r.byKey = make(map[findings.Key]*findings.Finding, len(r.Findings))
-	mutes := mo.s.mutes()
+	mutes, inherited := mo.s.mutes(), *mo.inherited.Load()
 	for i := range r.Findings {
 		f := &r.Findings[i]
-		f.Since = r.At
+		f.Since = cmp.Or(f.Since, r.At) // a rule may know it
 		if known := before[f.Key]; known != nil {
-			f.Since = known.Since
+			f.Since = min(f.Since, known.Since)
+		}
+		if len(inherited) > 0 {
+			f.Since = min(f.Since, cmp.Or(inherited[f.ID()], f.Since))
 		}
 		if len(mutes) > 0 {
 			f.MutedUntil = mutes[f.ID()]

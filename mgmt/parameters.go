@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"amqpd/internal/amqpclient"
+	"amqpd/internal/api/standbyreport"
 	"amqpd/internal/broker"
 	"amqpd/internal/cluster/meta"
 	"amqpd/internal/links/federation"
@@ -323,5 +324,10 @@ func deleteGlobalParameter(c *call) error {
 	if meta.IsRestoreRecord(c.path("name")) {
 		return errRestoreRecord
 	}
-	return c.done(c.apply(meta.DeleteGlobalParameter{Name: c.path("name")}))
+	standbys := standbyreport.Records(c.view())
+	err := c.apply(meta.DeleteGlobalParameter{Name: c.path("name")})
+	if err == nil {
+		c.auditForgotten(standbys, c.path("name"))
+	}
+	return c.done(err)
 }

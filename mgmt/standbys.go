@@ -62,3 +62,13 @@ func putStandby(c *call) error {
 	}
 	return c.noContent()
 }
+
+// auditForgotten records the name of the standby whose record was in a deleted global parameter, if there is one. The
+// parameter's name has only the standby's ID.
+func (c *call) auditForgotten(standbys []standbyreport.Record, parameter string) {
+	for i := range standbys {
+		if record := &standbys[i]; record.Parameter() == parameter {
+			c.audited("standby.forget", "", record.Name, "id="+record.ID)
+		}
+	}
+}

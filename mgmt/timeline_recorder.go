@@ -21,6 +21,7 @@ func (s *Server) startRecorder() {
 			recorder = timeline.NewRecorder(s.trail, started) // not in New, because it waits for the disk
 		}
 		recorder.Record(s.timelineCheck())
+		s.findings.inherited.Store(new(recorder.Inherited()))
 	}, func() {})
 }
 

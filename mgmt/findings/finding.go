@@ -72,7 +72,7 @@ type Finding struct {
 	Clients  string `json:"clients,omitempty"`
 	Messages int    `json:"messages,omitempty"` // in the queue
 
-	Since      int64 `json:"since"`                 // when this node first saw it, in Unix ms
+	Since      int64 `json:"since"`                 // when it began, as far as this node knows, in Unix ms
 	MutedUntil int64 `json:"muted_until,omitempty"` // Unix ms
 	// Consequence is set if another finding is the cause, as a node that is down is for its queues. It is listed, but
 	// neither counted nor announced.

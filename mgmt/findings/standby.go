@@ -28,8 +28,11 @@ func ofStandby(r *standbyreport.Record, now int64) *Finding {
 	case r.IsOverdue(now):
 		silence := duration(elapsed(r.Received, now))
 		summary := subject + either(r.Ended, " was stopped "+silence+" ago", " has not reported for "+silence)
-		return kindStandby.found(Warning, summary, "Check that “amqpd standby run” runs there, and can log in to this cluster. "+
-			"If you have given up that standby, run “amqpd ctl clear_global_parameter "+r.Parameter()+"”.")
+		f := kindStandby.found(Warning, summary, "Check that “amqpd standby run” runs there, and can log in to this cluster. "+
+			"If you have given up that standby, click Forget on the console’s Cluster page. "+
+			"Without the console, run “amqpd ctl clear_global_parameter "+r.Parameter()+"”.")
+		f.Since = r.Received
+		return f
 	case r.Error != "":
 		return kindStandby.found(Warning, fmt.Sprintf("%s fails, and %s: %s", subject, point, r.Error), look)
 	case r.IsLate():

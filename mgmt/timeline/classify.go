@@ -1,6 +1,7 @@
 package timeline
 
 import (
+	"encoding/json"
 	"strings"
 
 	"amqpd/internal/api/audit"
@@ -18,6 +19,13 @@ func noun(action string) string {
 // isFinding tells a record of the Recorder from the muting of a finding, whose action has the same prefix.
 func isFinding(r *audit.Record) bool {
 	return r.Data != "" && strings.HasPrefix(r.Action, findingPrefix)
+}
+
+// endsDeletion reports whether a record is the end of the finding that a queue was deleted automatically. The node has then
+// only stopped telling of the deletion, and the queue is still gone.
+func endsDeletion(r *audit.Record) bool {
+	var n note
+	return r.Action == findingPrefix+"queue_deleted" && json.Unmarshal([]byte(r.Data), &n) == nil && n.Phase == phaseEnd
 }
 
 func isFailover(r *audit.Record) bool { return strings.HasPrefix(r.Action, "failover.") }
@@ -43,8 +51,6 @@ func kindOf(r *audit.Record) string {
 		return "alarm.disk"
 	case isRefusal(r):
 		return "refused." + noun(r.Action)
-	case forgetsStandby(r):
-		return "standby.forget"
 	}
 	return r.Action
 }
@@ -107,20 +113,15 @@ func losesDefinitions(r *audit.Record) bool {
 // The broker keeps its own records as parameters, such as those of an import or of a standby.
 const (
 	internalPrefix  = "internal_"
-	standbyPrefix   = "internal_imported_standby_"
 	ownershipDetail = "component=internal_checked"
 )
-
-func forgetsStandby(r *audit.Record) bool {
-	return r.Action == "global-parameter.delete" && strings.HasPrefix(r.Object, standbyPrefix)
-}
 
 // isBookkeeping reports whether a record is about a parameter that the broker and its commands keep for themselves.
 // Such a record means nothing to a user, and stays in the audit trail.
 func isBookkeeping(r *audit.Record) bool {
 	switch noun(r.Action) {
 	case "global-parameter":
-		return strings.HasPrefix(r.Object, internalPrefix) && r.Object != "internal_cluster_id" && !forgetsStandby(r)
+		return strings.HasPrefix(r.Object, internalPrefix) && r.Object != "internal_cluster_id"
 	case "parameter":
 		return r.Detail == ownershipDetail
 	}

@@ -141,9 +141,6 @@ var destructive = map[string]bool{
 // deed says what an action did, and returns what is left to say of the record's detail.
 func deed(r *audit.Record, facts *audit.Facts) (did, detail string) {
 	object, count := quoted(r.Object), messages(facts.Messages)
-	if forgetsStandby(r) {
-		return "forgot a standby", ""
-	}
 	if isAboutKeptDefinitions(r) {
 		return deedOnDefinitions(r.Action, facts), ""
 	}
@@ -276,7 +273,7 @@ var phrases = map[string]string{
 	"vhost.restore-begin": "began to restore virtual host %", "vhost.restore-end": "ended the restore of virtual host %",
 	"operation.apply": "applied %", "operation.restore": "ran a restore from %", "operation.migrate": "ran a migration from RabbitMQ",
 	"operation.promote": "ran the promotion of a standby into this cluster", "operation.switch": "ran a switchover into this cluster",
-	"operation.recover": "ran a recovery from the former site", "standby.add": "connected standby %",
+	"operation.recover": "ran a recovery from the former site", "standby.add": "connected standby %", "standby.forget": "forgot standby %",
 	"definitions.import": "imported definitions", "definitions.export": "exported the definitions",
 	"backup": "took a backup", "backup.increment": "took an incremental backup", "link.restart": "restarted link %",
 	"shovel.pause": "paused shovel %", "shovel.resume": "resumed shovel %",

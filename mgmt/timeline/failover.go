@@ -8,7 +8,7 @@ import (
 	"amqpd/internal/api/audit"
 )
 
-// namedQueues is how many queues the line of a failover names.
+// namedQueues is how many queues the line of a failover names for each outcome.
 const namedQueues = 5
 
 // fateOf returns what a failover has meant for the queue that a query asks about, and false if the viewer may see no such queue.
@@ -38,7 +38,7 @@ func (e *Entry) describeFailover(r *audit.Record, q *Query, v *Viewer) {
 		return
 	}
 	if r.Detail != "" {
-		e.Text += ": " + r.Detail + queueNames(r, v)
+		e.Text += ": " + withQueueNames(r, v)
 	}
 	e.Text += "."
 }
@@ -53,15 +53,31 @@ func fateInWords(q audit.QueueFate) string {
 	return "became available again"
 }
 
-// queueNames lists in parentheses the first queues of a failover that the viewer may see, or returns "".
-func queueNames(r *audit.Record, v *Viewer) string {
-	queues := slices.DeleteFunc(r.Facts().Queues, func(q audit.QueueFate) bool { return !v.enters(q.Vhost) })
-	if len(queues) == 0 {
-		return ""
+// withQueueNames returns the detail of a failover, which counts the queues for each outcome, as in "2 queues failed over to
+// n2; 1 queue became unavailable". It adds to each outcome the first of its queues that the viewer may see.
+func withQueueNames(r *audit.Record, v *Viewer) string {
+	names := map[string][]string{} // by the words for the outcome
+	for _, q := range r.Facts().Queues {
+		if v.enters(q.Vhost) {
+			names[fateInWords(q)] = append(names[fateInWords(q)], q.Name)
+		}
 	}
+	outcomes := strings.Split(r.Detail, "; ")
+	for i, outcome := range outcomes {
+		for fate, queues := range names {
+			if strings.HasSuffix(outcome, " "+fate) {
+				outcomes[i] += firstNames(queues)
+			}
+		}
+	}
+	return strings.Join(outcomes, "; ")
+}
+
+// firstNames lists the first of some queues in parentheses.
+func firstNames(queues []string) string {
 	var names []string
-	for _, q := range queues[:min(len(queues), namedQueues)] {
-		names = append(names, quoted(q.Name))
+	for _, name := range queues[:min(len(queues), namedQueues)] {
+		names = append(names, quoted(name))
 	}
 	more := ""
 	if len(queues) > namedQueues {

@@ -148,7 +148,7 @@ func (p *Part) keepNewestShared(matches []match, q *Query) []match {
 
 // isHidden reports whether a record is no event, or other nodes know better than the node that has the record.
 func isHidden(r *audit.Record, recorder string) bool {
-	return isBookkeeping(r) || learnedLate(r, recorder) || (isFinding(r) && r.Reason == witnessed)
+	return isBookkeeping(r) || endsDeletion(r) || learnedLate(r, recorder) || (isFinding(r) && r.Reason == witnessed)
 }
 
 // filter applies the viewer's permissions, and the conditions of a query other than its period.

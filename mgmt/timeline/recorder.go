@@ -154,6 +154,17 @@ func (rec *Recorder) Record(c *Check) {
 	}
 }
 
+// Inherited returns when each finding began that has been open since before the node's start, in Unix ms by the finding's ID.
+func (rec *Recorder) Inherited() map[string]int64 {
+	since := map[string]int64{}
+	for id, o := range rec.open {
+		if o.note.Since < rec.started.UnixMilli() {
+			since[id] = o.note.Since
+		}
+	}
+	return since
+}
+
 func rank(severity string) int { return slices.Index([]string{info, warning, critical}, severity) }
 
 func opened(f *Finding, since int64) *openFinding {

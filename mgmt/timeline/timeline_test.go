@@ -140,11 +140,27 @@ func TestRecorder_AfterACrash(t *testing.T) {
 			recorder.Record(&Check{At: second(1005), OldestPeer: row.peer, Findings: now})
 			recorder.Record(&Check{At: second(1035), OldestPeer: row.peer, Findings: now})
 			wantStory(t, all(t, Query{Limit: 10}, administrator, trail), slices.Concat(before, row.more)...)
+			if since := recorder.Inherited(); len(since) != 1 || since["stays"] != second(1).UnixMilli() {
+				t.Errorf("inherited are %v", since)
+			}
 			if open := NewRecorder(trail, second(2000)).open; len(open) != 2 {
 				t.Errorf("open are %v", open)
 			}
 		})
 	}
+}
+
+// A crash does not bring a deleted queue back.
+func TestRecorder_ADeletionDoesNotEnd(t *testing.T) {
+	trail := newTrail(t)
+	deleted := Finding{
+		ID: "gone", Code: "queue_deleted", Subject: "queue", Severity: warning, Name: "q", Node: "n", IsOwn: true,
+		Words: func() (full, public Words) { return Words{Summary: "Deleted"}, Words{Summary: "Deleted"} },
+	}
+	NewRecorder(trail, second(0)).Record(&Check{At: second(1), Findings: []Finding{deleted}})
+	trail.Observe(audit.Record{Time: second(50), Action: "node.crash", Node: "n"})
+	NewRecorder(trail, second(100))
+	wantStory(t, all(t, Query{Limit: 10}, administrator, trail), "1 Queue “q”: Deleted.", "50 Node n crashed: it ended without shutting down.")
 }
 
 func TestRead_Filters(t *testing.T) {

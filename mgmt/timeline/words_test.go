@@ -59,8 +59,9 @@ func TestRead_ShowsAnOperationInOneLine(t *testing.T) {
 	actWith(trail, 3, "policy.put", "cap", audit.Facts{Operation: "restore", Pattern: "^q", ApplyTo: "all", Definition: "{}"})
 	act(trail, second(4), "global-parameter.put", "internal_imported_0", "vhost", "")
 	act(trail, second(5), "global-parameter.delete", "internal_imported_standby_X", "vhost", "")
+	act(trail, second(5), "standby.forget", "dr1", "vhost", "")
 	wantStory(t, all(t, Query{Limit: 10, NoRoutine: true}, administrator, trail),
-		"1 User “ann” ran a restore from “night.zst”.", "5 User “ann” forgot a standby.")
+		"1 User “ann” ran a restore from “night.zst”.", "5 User “ann” forgot standby “dr1”.")
 	if n := len(all(t, Query{Limit: 10}, administrator, trail)); n != 4 {
 		t.Errorf("there are %d events with the routine ones", n)
 	}
@@ -82,6 +83,20 @@ func TestRead_NamesTheQueuesOfAFailover(t *testing.T) {
 	wantStory(t, all(t, Query{Limit: 10, Queue: "b"}, tenant, trail))
 	tenant.Monitor = true
 	wantStory(t, all(t, Query{Limit: 10}, tenant, trail), down+"2 queues failed over to n2 (“a”).")
+}
+
+func TestRead_NamesTheQueuesOfEachOutcome(t *testing.T) {
+	trail := newTrail(t)
+	var facts audit.Facts
+	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
+		facts.Queues = append(facts.Queues, audit.QueueFate{Name: name, Fate: audit.Moved, To: "n2"})
+	}
+	facts.Queues = append(facts.Queues, audit.QueueFate{Name: "g", Fate: audit.Moved, To: "n22"}, audit.QueueFate{Name: "h", Fate: audit.Unavailable})
+	actWith(trail, 1, "failover.down", "n1", facts, "via", "node",
+		"detail", "6 queues failed over to n2; 1 queue failed over to n22; 1 queue became unavailable; 2 queues ended, being non-durable")
+	wantStory(t, all(t, Query{Limit: 10}, administrator, trail),
+		"1 The cluster declared node n1 down: 6 queues failed over to n2 (“a”, “b”, “c”, “d”, “e” and more); "+
+			"1 queue failed over to n22 (“g”); 1 queue became unavailable (“h”); 2 queues ended, being non-durable.")
 }
 
 func TestRead_LeavesOutTheViewOfAFrozenNode(t *testing.T) {
