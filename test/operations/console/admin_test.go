@@ -108,7 +108,7 @@ func TestUserLife(t *testing.T) {
 	if got.Configure != ".*" || got.Write != "^a" || got.Read != ".*" {
 		t.Fatalf("the permission is %+v", got)
 	}
-	p.press("Clear")
+	p.press("Clear the permissions of nina in /")
 	p.says("what “nina” may do")
 	p.press("Clear")
 	n.gone("/permissions/%2F/nina")
@@ -154,7 +154,7 @@ func TestVhostLife(t *testing.T) {
 	p.says("The virtual host is at its limit")
 	p.press("Close dialog")
 	p.visit("limits")
-	p.press("Clear")
+	p.press("Clear max-queues of shop/eu")
 	p.says("it becomes unlimited")
 	p.press("Clear")
 	must.Eventually(t, "the limit to go", func() bool {

@@ -108,6 +108,7 @@ func (p *page) fits(view, table string) {
 		if dir := os.Getenv("SCREENSHOTS"); dir != "" {
 			for _, theme := range []string{"Dark", "Light"} {
 				p.eval("(document.querySelector('[aria-label=\""+theme+" theme\"]')?.click(), true)", new(bool))
+				p.eval("(document.querySelector('.login') && (document.documentElement.dataset.theme = "+text(strings.ToLower(theme))+"), true)", new(bool)) // it has no button
 				p.until("the theme", "document.documentElement.dataset.theme === "+text(strings.ToLower(theme)))
 				p.screenshot(filepath.Join(dir, fmt.Sprintf("%s-%d-%s.png", view, size[0], strings.ToLower(theme))))
 			}

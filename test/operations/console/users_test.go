@@ -36,7 +36,7 @@ func TestUsers_SpacesInNamesAndTags(t *testing.T) {
 	p.says("ends with a space")
 	p.fill("Username", "ann ")
 	p.says("so it would look like “ann”")
-	p.until("the button to be off", `document.querySelector('form[aria-label="Add a user"] button:disabled')`)
+	p.refuses("Add a user")
 	p.fits("users-spaces", "users")
 	p.fill("Username", "ann")
 	p.fill("Password", "secret")

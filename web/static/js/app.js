@@ -69,7 +69,7 @@ function watchSession() {
   if (known) get('/whoami').then((whoami) => { if (session() === known) begin(whoami, known.authorization); }, () => {});
   setInterval(() => {
     const current = session();
-    if (current?.ends && Date.now() > current.ends) logout();
+    if (current?.ends && Date.now() > current.ends) logout('Your session has reached its time limit.');
   }, 10000);
 }
 

@@ -25,6 +25,11 @@ class ApiError extends Error {
   }
 }
 
+// A browser takes these names for steps in the path, and would send the request to another object.
+const dotsError = () => Object.assign(new Error('A browser cannot address the names “.” and “..”'), {
+  status: 400, reason: '', advice: 'Choose another name. For an object that has such a name, use the command line.',
+});
+
 /** @typedef {ApiError} Failure the error that requests throw */
 
 /**
@@ -50,6 +55,7 @@ export const exchangeName = (name) => name || 'amq.default';
  * onLines receives an endless body as it arrives; onResponse receives a response that is no error
  */
 export async function request(method, path, options = {}) {
+  if (/^[^?]*\/\.\.?(\/|\?|$)/.test(path)) throw dotsError();
   const asker = session();
   // X-Requested-With stops the node from triggering the browser's password dialog.
   /** @type {Record<string,string>} */

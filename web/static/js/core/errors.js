@@ -23,7 +23,7 @@ const rows = [
   [401, /^$/, 'The session has ended', 'Log in again.'],
   [404, /home node .* is down/, 'The queue’s node is down', 'The queue still exists, but cannot be used or changed now. Its page says what you can do.'],
   [404, /^no removal/, 'This is no longer in the bin', 'It has been undone or forgotten, or its time is over.'],
-  [404, /./, 'Not found', 'It may have been deleted. Go back to the list to see what exists.'],
+  [404, /./, 'Not found', 'It may have been deleted, or its name may be misspelt.'],
   [400, /inequivalent arg/, 'It already exists with different properties',
     'Choose another name, or declare it with the properties that it has. Some arguments of a queue can be changed on its page.'],
   [400, /regular expression|regexp/i, 'The pattern is not a valid regular expression',

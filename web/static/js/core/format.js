@@ -24,6 +24,9 @@ export function short(n) {
 /** A rate per second. @param {number} n */
 export const rate = (n) => (absent(n) ? dash : n === 0 ? '0/s' : n < 10 ? `${tenths.format(n)}/s` : `${short(Math.round(n))}/s`);
 
+/** A rate per second with all its digits. @param {number} n */
+export const exactRate = (n) => (n >= 10 ? `${count(n)}/s` : rate(n));
+
 /** @param {number} n a size in bytes */
 export function bytes(n) {
   if (absent(n)) return dash;

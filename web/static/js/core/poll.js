@@ -123,7 +123,7 @@ function poller(path, { pace, live, rest = 4, timeout = 0, load = (signal) => ge
 const touched = {
   binding: /\/bindings|\/routing/, exchange: /\/bindings|\/routing/,
   policy: /^\/policies|\/routing/, 'operator-policy': /^\/operator-policies/,
-  user: /^\/users/, permission: /permissions/, 'topic-permission': /topic-permissions/,
+  user: /^\/(users|whoami)/, permission: /permissions/, 'topic-permission': /topic-permissions/,
   vhost: /^\/vhosts/, 'vhost-limit': /limits/, 'user-limit': /limits/,
 };
 const gather = 300; // ms to collect events before polling

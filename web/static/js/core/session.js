@@ -15,6 +15,7 @@ const listeners = new Set();
 const cookieLost = { name: '' };
 
 let current = userOf(stored());
+let whyEnded = '';
 
 function stored() {
   try {
@@ -30,6 +31,7 @@ function userOf(shared) {
 
 function show(next) {
   current = next;
+  if (next) whyEnded = '';
   for (const listener of listeners) listener(next);
 }
 
@@ -69,6 +71,9 @@ export function identity() {
 /** @returns {{name: string, tags: string[], authorization?: string, ends?: number}|null} ends: ms, 0 for never */
 export const session = () => current;
 
+/** Why the last session of this tab has ended, or '' if the user has logged out. */
+export const endOfSession = () => whyEnded;
+
 /** The session as state. */
 export function useSession() {
   const [value, set] = useState(current);
@@ -89,11 +94,17 @@ export function basic(name, password) {
   return 'Basic ' + btoa(String.fromCharCode(...encoded));
 }
 
+const tagsOf = (whoami) => (Array.isArray(whoami.tags) ? whoami.tags : String(whoami.tags || '').split(','));
+
 /** Starts a session once the API has identified the user. */
 export function begin(whoami, authorization) {
-  const tags = Array.isArray(whoami.tags) ? whoami.tags : String(whoami.tags || '').split(',');
   const minutes = Number(whoami.login_session_timeout) || 0;
-  change({ name: whoami.name, tags, authorization, ends: minutes ? Date.now() + minutes * 60000 : 0 });
+  change({ name: whoami.name, tags: tagsOf(whoami), authorization, ends: minutes ? Date.now() + minutes * 60000 : 0 });
+}
+
+/** Takes over a change of the user's tags, so that the console offers what the user may do now. @param {Record<string, any>} [whoami] */
+export function followTags(whoami) {
+  if (current && whoami?.name === current.name && String(tagsOf(whoami)) !== String(current.tags)) change({ ...current, tags: tagsOf(whoami) });
 }
 
 /**
@@ -110,13 +121,17 @@ export async function remember(authorization = current?.authorization) {
 
 /** Reacts to the node's refusal of this tab's password or cookie. */
 export function expire() {
+  whyEnded = current.authorization
+    ? 'Your password has been changed, or your user has been deleted.'
+    : 'Your session has ended. That happens after a while, when the node restarts, and when your password is changed.';
   const other = userOf(stored());
   if (other && other.name !== current.name) show(other);
   else change(current.authorization ? null : cookieLost);
 }
 
-/** Ends the session in all tabs and drops the credentials. */
-export function logout() {
+/** Ends the session in all tabs and drops the credentials. @param {string} [why] is shown on the login page */
+export function logout(why = '') {
+  whyEnded = why;
   change(null);
 }
 

@@ -4,6 +4,7 @@ import { count } from '../core/format.js';
 /**
  * @typedef {object} Path where a message would go
  * @property {Set<string>} exchanges @property {Set<string>} queues
+ * @property {Set<string>} unrouted the exchanges that pass it to their alternate exchange
  * @property {Map<string,string>} reasons why it goes from an exchange to a destination, by hopID
  * @property {string[]} steps a line for each hop
  * @property {boolean} random whether an exchange on the way picks its destination at random
@@ -32,9 +33,12 @@ function withoutMatch(step) {
 /** @param {{steps: Record<string, any>[]}} answer of the broker's preview @returns {Path} */
 export function pathOf(answer) {
   /** @type {Path} */
-  const path = { exchanges: new Set(), queues: new Set(), reasons: new Map(), steps: [], random: answer.steps.some((s) => s.random) };
+  const path = {
+    exchanges: new Set(), queues: new Set(), unrouted: new Set(), reasons: new Map(), steps: [], random: answer.steps.some((s) => s.random),
+  };
   for (const step of answer.steps) {
     path.exchanges.add(step.exchange);
+    if (step.alternate) path.unrouted.add(step.exchange);
     if (step.delay > 0) path.steps.push(`${step.exchange}: the message waits for ${count(step.delay)} ms`);
     if (step.matches.length === 0) path.steps.push(withoutMatch(step));
     for (const match of step.matches) {

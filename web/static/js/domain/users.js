@@ -20,19 +20,21 @@ function tagsIn(text) {
 /** Tags as an array. @param {string[]|string} tags a user's tags, or the text that a person has typed */
 export const tagList = (tags) => (Array.isArray(tags) ? tags : String(tags || '').split(',').flatMap(tagsIn)).map((t) => t.trim()).filter(Boolean);
 
-/** Names the white space that nobody can see at the ends of a user's name, or returns ''. @param {string} name */
-export function hiddenSpace(name) {
-  const ends = [/^\s/.test(name) && 'begins', /\s$/.test(name) && 'ends'].filter(Boolean);
-  return ends.length > 0 ? `${ends.join(' and ')} with a space` : '';
-}
+/**
+ * Says why a user cannot log in over HTTP, or returns ''. Basic authentication ends the name at its first colon.
+ * @param {string} name
+ */
+export const colonFault = (name) => (name.includes(':') ? 'A name with a colon cannot log in to the console or the HTTP API' : '');
+
+/** Whether tags let a user into the console. @param {string[]} tags */
+export const usesConsole = (tags) => tags.some((tag) => consoleTags.includes(tag));
 
 /** Describes what a set of tags allows. @param {string[]} tags */
 export function allowed(tags) {
   const words = tagWords.filter(([t]) => tags.includes(t)).map(([, , w]) => w);
-  const usesConsole = tags.some((tag) => consoleTags.includes(tag));
   const sentences = [
     words.length > 0 && `This user ${words.join('; ')}.`,
-    !usesConsole && `${words.length > 0 ? 'It' : 'This user'} may not use this console. Clients need no tag.`,
+    !usesConsole(tags) && `${words.length > 0 ? 'It' : 'This user'} may not use this console. Clients need no tag.`,
   ];
   return sentences.filter(Boolean).join(' ');
 }

@@ -26,6 +26,10 @@ export function Cluster() {
   return html`
     <${Page} title="Cluster" lead="The nodes, and what depends on each of them."
       actions=${may.administer() && cluster.data?.clustered && html`<${RebalanceButton} />`}>
+      ${!may.monitor() && html`
+        <${Note} title="This page needs the tag “monitoring”" action=${html`<a class="btn small" href="#/health">See Health</a>`}>
+          An administrator can add it on the Users page. Health shows what is wrong with your own queues.
+        <//>`}
       ${may.monitor() && html`<${Loaded} poll=${cluster}>${(c) => html`<${Members} cluster=${c} nodes=${nodes.data || []} />`}<//>`}
       ${may.monitor() && html`<${Standbys} />`}
       <${Failovers} />

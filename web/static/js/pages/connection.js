@@ -90,7 +90,8 @@ function Close({ connection: c, title }) {
   const close = () => confirm({
     title: `Close the connection of ${title}?`, action: 'Force close',
     text: 'The client receives the reason. Most clients reconnect immediately; to keep one out, change its user or permissions.',
-    lost: [plural(c.channels || 0, 'channel'), 'exclusive queues of this connection, with their messages', 'unacknowledged messages are requeued'],
+    details: c.messages_unacknowledged > 0 ? [`${plural(c.messages_unacknowledged, 'unacknowledged message')} will be requeued.`] : undefined,
+    lost: [plural(c.channels || 0, 'channel'), 'exclusive queues of this connection, with their messages'],
     run: () => del(at('connections', c.name), { parts: [at('stream', 'connections', c.vhost, c.name)], headers: { 'X-Reason': header(reason) || usualReason } }),
     said: 'Connection closed', next: () => go(href(['connections'])),
   });

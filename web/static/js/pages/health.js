@@ -9,7 +9,7 @@ import { Page, Card, Facts, Tile, Note, Loading, Empty, Badge } from '../ui/part
 import { Icon } from '../ui/icons.js';
 import { useFindings, toneOf } from '../ui/findings.js';
 import { withManualLinks } from '../ui/manual-links.js';
-import { HelpLink, PageLink, Related, Since, isBanner } from '../ui/finding-notes.js';
+import { HelpLink, PageLink, Related, Since, isBanner, withoutPage } from '../ui/finding-notes.js';
 import { MuteButton } from '../ui/mute.js';
 import { Failovers } from '../ui/failovers.js';
 import { UnroutableKeys } from '../ui/unroutable.js';
@@ -53,10 +53,12 @@ function totalOf(f, report) {
 function Summary({ report, quiet }) {
   const { vhost } = useScope();
   const { critical, warning, info, muted } = report.counts;
+  // The node lists the queues that are down with their node, but counts only the node.
+  const consequences = Object.values(report.kinds).reduce((sum, n) => sum + n, 0) - critical - warning - info;
   return html`
     <div class="tiles">
       <${Tile} value=${report.queues} label="queues checked" />
-      <${Tile} value=${critical} label="critical" tone=${critical ? 'bad' : ''} />
+      <${Tile} value=${critical} label=${consequences > 0 ? `critical, with ${plural(consequences, 'consequence')}` : 'critical'} tone=${critical ? 'bad' : ''} />
       <${Tile} value=${warning} label="warnings" tone=${warning ? 'warn' : ''} />
       <${Tile} value=${info} label="info" />
     </div>
@@ -92,7 +94,6 @@ function Group({ heading, tone, findings, total = 0 }) {
 }
 
 const plainName = (f) => html`<span class="strong">${f.name}</span>`;
-const withoutPage = ['queue_deleted', 'abandoned_queues']; // their name is not that of an existing queue
 
 // The subjects that a finding's summary does not name.
 const subjects = {
@@ -111,6 +112,7 @@ function Finding({ finding: f, advice, unfolded }) {
       <div class="grow break">
         <p>
           ${name}${name && ': '}${several && f.vhost && html`<${Badge}>${f.vhost}<//> `}${f.summary}.${' '}
+          ${f.consequence && html`<span class="muted">This is a consequence of a node that is down. </span>`}
           ${f.muted_until && html`<span class="muted">Muted until ${time(f.muted_until)}.</span>`}
         </p>
         ${hasMore && isOpen && html`<p class="muted small">${withManualLinks(advice)}<${Related} finding=${f} /></p>`}

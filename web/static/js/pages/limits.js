@@ -93,7 +93,8 @@ function Kind({ kind }) {
     { id: 'of', label: k.label, by: (r) => r.of, cell: (r) => r.of }, { id: 'name', label: 'Limit', by: (r) => r.name, cell: (r) => r.name },
     { id: 'value', label: 'Value', num: true, by: (r) => r.value, cell: (r) => (r.value < 0 ? 'none' : count(r.value)) },
     may.administer() && {
-      id: 'act', label: '', act: true, cell: (r) => html`<button type="button" class="btn danger small" onClick=${() => clear(r)}>Clear</button>`,
+      id: 'act', label: '', act: true,
+      cell: (r) => html`<button type="button" class="btn danger small" aria-label=${`Clear ${r.name} of ${r.of}`} onClick=${() => clear(r)}>Clear</button>`,
     },
   ].filter(Boolean);
   return html`

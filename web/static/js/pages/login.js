@@ -1,10 +1,11 @@
 /** The login page. */
 import { html, useState, useEffect } from '../core/dom.js';
 import { get } from '../core/api.js';
-import { begin, basic, remember } from '../core/session.js';
+import { begin, basic, endOfSession, remember } from '../core/session.js';
+import { colonFault } from '../domain/users.js';
 import { Logo } from '../ui/icons.js';
 import { Field } from '../ui/forms.js';
-import { ErrorNote } from '../ui/parts.js';
+import { ErrorNote, Note } from '../ui/parts.js';
 
 /** Why a login at the identity provider has failed, by the outcome that the node puts into the URL. */
 const failures = new Map([
@@ -75,11 +76,13 @@ export function Login() {
       <form onSubmit=${submit} aria-label="Log in">
         <h1 class="brand"><${Logo} /><span>amqpd</span></h1>
         <p class="muted">Management console of this message broker.</p>
+        ${endOfSession() && !error && html`<${Note} title="Log in again">${endOfSession()}<//>`}
         ${offered.choices.map((label, i) => html`
           <button type="button" class="btn primary" onClick=${() => signOn(i)}>Use single sign-on${offered.choices.length > 1 ? ': ' + label : ''}</button>`)}
         ${failure && html`<p role="alert">${failure}</p>`}
         ${offered.password && html`
-          <${Field} label="Username" value=${name} set=${setName} required autofocus autocomplete="username" name="username" autocapitalize="none" />
+          <${Field} label="Username" value=${name} set=${setName} required autofocus autocomplete="username" name="username" autocapitalize="none"
+            fault=${colonFault(name)} />
           <${Field} label="Password" type="password" value=${password} set=${setPassword} required autocomplete="current-password" name="password" />`}
         ${error && html`<${ErrorNote} error=${error} />`}
         ${offered.password && html`<button class="btn primary" disabled=${busy}>${busy ? 'Logging in …' : 'Log in'}</button>`}

@@ -3,6 +3,7 @@ import { html, cx, useState, useEffect, useRef } from '../core/dom.js';
 import { at, get, request } from '../core/api.js';
 import { refresh } from '../core/poll.js';
 import { count, plural } from '../core/format.js';
+import { isDots } from '../domain/names.js';
 import { planColumns } from '../domain/bulk.js';
 import { Badge, Loading, Note } from '../ui/parts.js';
 import { Field, Form } from '../ui/forms.js';
@@ -30,7 +31,7 @@ async function mapWhile(items, wanted, f) {
 
 async function plan(action, queue) {
   // A browser resolves these in a URL, which then names something else.
-  if ([queue.vhost, queue.name].some((name) => name === '.' || name === '..')) return { queue, effect: 'Left alone: a browser cannot address this name.' };
+  if ([queue.vhost, queue.name].some(isDots)) return { queue, effect: 'Left alone: a browser cannot address this name.' };
   try {
     return { queue, ...action.plan(await get(`${pathOf(queue)}?columns=${planColumns}`)) };
   } catch (error) {

@@ -9,6 +9,7 @@ import { badgeOf, byDay } from '../domain/timeline.js';
 import { Page, Badge, Empty, Fold, Loaded, Note } from '../ui/parts.js';
 import { Field, Form, Select, Tick, useForm } from '../ui/forms.js';
 import { useVhosts } from '../ui/choices.js';
+import { withoutPage } from '../ui/finding-notes.js';
 import { useBin } from '../ui/bin.js';
 import { undoRemoval } from '../ui/bin-actions.js';
 import { useScope } from '../ui/shell.js';
@@ -92,7 +93,7 @@ function scopeOf(search) {
  * @param {TimelineEvent} e
  */
 function objectLink(e) {
-  if (!e.object || e.kind.endsWith('.delete')) return null;
+  if (!e.object || e.kind.endsWith('.delete') || withoutPage.includes(e.kind.replace('finding.', ''))) return null;
   const period = { from: (e.since || e.timestamp) - around, to: Math.min(e.timestamp + around, Date.now()) };
   if (e.object_type === 'queue') return html`<a href=${queueHref(e.vhost, e.object, period)}>Queue ${e.object}</a>`;
   if (e.object_type !== 'exchange') return null;

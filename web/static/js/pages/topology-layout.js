@@ -24,9 +24,10 @@ const rows = (names) => new Map(names.map((name, i) => [name, i]));
 // setting returns a queue's dead-letter setting. An argument wins over a policy.
 const setting = (q, key) => q.arguments?.[`x-dead-letter-${key}`] ?? q.effective_policy_definition?.[`dead-letter-${key}`];
 
-// exchangesOf returns the exchanges to draw: those with bindings or dead letters, those on the path, and user-declared ones.
+// exchangesOf returns the exchanges to draw: those with bindings or dead letters, alternate ones, those on the path, and user-declared ones.
 function exchangesOf({ exchanges, bindings, queues }, path) {
   const bound = new Set(queues.map((q) => setting(q, 'exchange')).filter(Boolean));
+  for (const x of exchanges.filter((one) => one.alternate)) bound.add(x.name).add(x.alternate);
   for (const name of path?.exchanges ?? []) bound.add(name);
   for (const b of bindings) {
     bound.add(b.source);
@@ -92,12 +93,21 @@ function deadLettersOf(queues, left, right, { edge, box, width, bend }) {
   });
 }
 
+// alternatesOf returns a line from each exchange to its alternate exchange. It runs beside the bindings, which end in the middle.
+function alternatesOf(exchanges, left, path, size) {
+  return exchanges.filter((x) => x.alternate && left.has(x.name) && left.has(x.alternate)).map((x) => ({
+    exchange: x.name, target: x.alternate, on: Boolean(path?.unrouted.has(x.name)),
+    curve: curve(y(left.get(x.name)) + 8, y(left.get(x.alternate)) - 8, false, size),
+  }));
+}
+
 /**
  * @typedef {object} Picture
  * @property {{name: string, x: number, y: number, on: boolean, type?: string}[]} left exchanges; on: it is on the routing path
  * @property {{name: string, x: number, y: number, on: boolean, ready?: number}[]} right queues
  * @property {{id: string, source: string, destination: string, curve: string, keys: string[], count: number, why?: string}[]} lines
  * @property {{queue: string, target: string, curve: string}[]} deadLetters
+ * @property {{exchange: string, target: string, curve: string, on: boolean}[]} alternates
  * @property {number} height
  * @property {{boxes: number, lines: number}} hidden how many did not fit
  */
@@ -124,6 +134,7 @@ export function layout(graph, path, size) {
     right: rightNames.map((name, i) => ({ name, x: size.width - size.box - size.edge, y: y(i), ready: ready.get(name), on: !!path?.queues.has(name) })),
     lines: lines.slice(0, maxLines),
     deadLetters: deadLettersOf(graph.queues, left, right, size),
+    alternates: alternatesOf(exchanges, left, path, size),
     height: Math.max(leftNames.length, rightNames.length) * sizes.row + 16,
     hidden: { boxes: types.size - left.size + nearest.size - right.size, lines: Math.max(0, lines.length - maxLines) },
   };

@@ -5,7 +5,7 @@ import { usePoll } from '../core/poll.js';
 import { patchQuery, exchangeHref, queueHref } from '../core/router.js';
 import { count, plural, short } from '../core/format.js';
 import { pathOf } from '../domain/routing.js';
-import { Page, Card, Empty, ErrorNote, Loading, Note } from '../ui/parts.js';
+import { Page, Card, Empty, ErrorNote, Loading, Note, NoVhost } from '../ui/parts.js';
 import { Field, Select } from '../ui/forms.js';
 import { ArgumentsEditor, toObject } from '../ui/arguments.js';
 import { useScope } from '../ui/shell.js';
@@ -17,7 +17,7 @@ const maxWords = 12; // steps and names listed in a result
 
 /** @param {{query: Record<string, any>}} props */
 export function Topology({ query: q }) {
-  const { vhosts, vhost: scope } = useScope();
+  const { vhosts, vhost: scope, hasNone } = useScope();
   const vhost = q.vhost || scope || (vhosts.includes('/') ? '/' : vhosts[0]) || '';
   const start = q.exchange || '';
   const [headers, setHeaders] = useState([]);
@@ -26,6 +26,7 @@ export function Topology({ query: q }) {
   const topology = useTopology(vhost, start ? [start, ...alternates] : [], sizes.most);
   const { graph } = topology;
   const error = topology.error ?? routing.error;
+  if (hasNone) return html`<${Page} title="Topology" lead=${lead}><${NoVhost} /><//>`;
   return html`
     <${Page} title="Topology" lead=${lead}>
       <${Question} vhosts=${vhosts} vhost=${vhost} exchanges=${graph?.exchanges || []} start=${start} at=${q.key || ''}
@@ -97,7 +98,7 @@ function Answer({ path, answer }) {
 }
 
 function Picture({ vhost, picture, size, bindings, asked }) {
-  const { left, right, lines, deadLetters, height, hidden } = picture;
+  const { left, right, lines, deadLetters, alternates, height, hidden } = picture;
   const words = `${plural(left.length, 'exchange')}, ${plural(right.length, 'queue')}, ${plural(bindings, 'binding')}`;
   return html`
     <${Card} class="picture">
@@ -107,11 +108,23 @@ function Picture({ vhost, picture, size, bindings, asked }) {
           <marker id="arrow" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="6" markerHeight="6" orient="auto"><path d="M0 0L8 4L0 8z" /></marker>
           ${deadLetters.map((l) => html`
             <path key=${l.queue} class=${cx('dead', asked && 'dim')} d=${l.curve} marker-end="url(#arrow)"><title>${`${l.queue} dead-letters to ${l.target}`}</title></path>`)}
+          <marker id="alternate-arrow" class="alternate" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="6" markerHeight="6" orient="auto">
+            <path d="M0 0L8 4L0 8z" />
+          </marker>
+          ${alternates.map((l) => html`
+            <path key=${l.exchange} class=${cx('alternate', asked && !l.on && 'dim')} d=${l.curve} marker-end="url(#alternate-arrow)">
+              <title>${`${l.exchange} passes what it cannot route to ${l.target}`}</title>
+            </path>`)}
           ${left.map((b) => html`<${Box} key=${b.name} kind="Exchange" box=${b} size=${size} to=${exchangeHref(vhost, b.name)} asked=${asked} />`)}
           ${right.map((b) => html`<${Box} key=${b.name} kind="Queue" box=${b} size=${size} to=${queueHref(vhost, b.name)} asked=${asked} />`)}
         </svg>
       </div>
-      ${deadLetters.length > 0 && html`<p class="key muted small"><span><i></i>Binding</span><span><i class="dead"></i>Dead-lettered messages</span></p>`}
+      ${deadLetters.length + alternates.length > 0 && html`
+        <p class="key muted small">
+          <span><i></i>Binding</span>
+          ${deadLetters.length > 0 && html`<span><i class="dead"></i>Dead-lettered messages</span>`}
+          ${alternates.length > 0 && html`<span><i class="alternate"></i>To the alternate exchange</span>`}
+        </p>`}
       ${hidden.boxes > 0 && html`<p class="muted">${count(hidden.boxes)} more are not drawn.</p>`}
       ${hidden.lines > 0 && html`
         <p class="muted">${plural(hidden.lines, 'line is', 'lines are')} not drawn. Choose an exchange and a routing key to draw their bindings first.</p>`}

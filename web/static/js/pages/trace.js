@@ -4,7 +4,7 @@ import { at, get, query } from '../core/api.js';
 import { patchQuery, queueHref } from '../core/router.js';
 import { exchangeLabel, plural } from '../core/format.js';
 import { conditions } from '../domain/search.js';
-import { Page, Badge, Empty, ErrorNote, Note } from '../ui/parts.js';
+import { Page, Badge, Empty, ErrorNote, Note, NoVhost } from '../ui/parts.js';
 import { Field, Select, useForm } from '../ui/forms.js';
 import { useNames, useVhosts } from '../ui/choices.js';
 import { SmallTable } from '../ui/table.js';
@@ -68,7 +68,7 @@ const runOf = (f) => ({ path: at('trace', f.vhost) + query({ ...conditions(f), q
 /** @param {{query: Record<string,string>}} props the filter; a link that names the virtual host starts the trace */
 export function Trace({ query: q }) {
   const vhosts = useVhosts();
-  const scope = useScope().vhost;
+  const { vhost: scope, hasNone } = useScope();
   const [typed, on] = useForm(q);
   const f = { ...typed, vhost: typed.vhost || scope || vhosts[0] || '' };
   const [run, setRun] = useState(q.vhost ? runOf(q) : null);
@@ -80,7 +80,8 @@ export function Trace({ query: q }) {
   };
   return html`
     <${Page} title="Trace" crumbs=${[['Messages', '#/messages']]} lead="Follow messages from publish to acknowledgement or discard, on all nodes.">
-      ${trace.error ? html`<${ErrorNote} error=${trace.error} />` : trace.ended && html`<${Note} tone="warn" title=${`The trace has ended: ${trace.ended}`} />`}
+      <${End} trace=${trace} />
+      ${hasNone && html`<${NoVhost} />`}
       ${trace.skipped > 0 && html`<${Note} tone="warn" title=${`${plural(trace.skipped, 'event')} skipped`}>They come too fast. Narrow the filter.<//>`}
       ${Object.entries(trace.gaps).map(([node, why]) => html`<${Note} key=${node} tone="warn" title=${`${node}: ${why}`} />`)}
       <section class="card" aria-label="Trace">
@@ -88,6 +89,13 @@ export function Trace({ query: q }) {
         <${Events} trace=${trace} vhost=${q.vhost} />
       </section>
     <//>`;
+}
+
+// End says why a trace has not started, or has ended.
+function End({ trace: { error, ended } }) {
+  if (error?.status === 404) return html`<${Note} tone="bad" title="There is nothing of that name to trace">Correct the filter below, and start the trace again.<//>`;
+  if (error) return html`<${ErrorNote} error=${error} />`;
+  return ended && html`<${Note} tone="warn" title=${`The trace has ended: ${ended}`} />`;
 }
 
 function Filter({ f, on, vhosts, start, stop }) {

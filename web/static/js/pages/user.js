@@ -6,7 +6,7 @@ import { session } from '../core/session.js';
 import { usePoll } from '../core/poll.js';
 import { go, href } from '../core/router.js';
 import { plural } from '../core/format.js';
-import { allowed, limitsOf, tagList } from '../domain/users.js';
+import { allowed, colonFault, limitsOf, tagList, usesConsole } from '../domain/users.js';
 import { Page, Fold, Loaded, Badge, Note, Card, Facts } from '../ui/parts.js';
 import { Icon } from '../ui/icons.js';
 import { Form } from '../ui/forms.js';
@@ -38,6 +38,8 @@ export function UserPage({ name }) {
       <${Loaded} poll=${poll}>${(user) => html`
         ${permissions.data?.length === 0 && html`
           <${Note} tone="warn" title="This user has no permissions">Its clients cannot connect to any virtual host. Set a permission below.<//>`}
+        ${usesConsole(tags) && colonFault(name) && html`
+          <${Note} tone="warn" title=${colonFault(name)}>Its clients can still connect. For the console, add a user with another name.<//>`}
         <${Card} title="Details"><${Facts} items=${details(user)} /><//>
         <${Permissions} of="user" name=${name} />
         <${Update} user=${user} />

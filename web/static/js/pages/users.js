@@ -4,7 +4,8 @@ import { at } from '../core/api.js';
 import { usePoll } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
-import { hiddenSpace, limitsOf, tagList } from '../domain/users.js';
+import { faultOfName, withVisibleEnds } from '../domain/names.js';
+import { colonFault, limitsOf, tagList, usesConsole } from '../domain/users.js';
 import { Page, Card, Badge, Empty } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
 import { Form, Field, Select, Tick } from '../ui/forms.js';
@@ -21,7 +22,7 @@ const Tags = ({ user: u }) => html`
 function Access({ user: { vhosts } }) {
   if (!vhosts) return '–';
   return vhosts.length > 0
-    ? html`<span class="clip">${vhosts.join(', ')}</span>`
+    ? html`<span class="clip">${vhosts.map(withVisibleEnds).join(', ')}</span>`
     : html`<${Badge} tone="warn" title="No permissions in any virtual host">No access<//>`;
 }
 
@@ -64,7 +65,7 @@ function AddUser({ known }) {
   const exists = Boolean(edit.base);
   const nameFault = exists
     ? 'This user exists: its password and tags would be replaced'
-    : hiddenSpace(name) && `This name ${hiddenSpace(name)}, so it would look like “${name.trim()}”`;
+    : faultOfName(name) || (usesConsole(tagList(f.tags)) ? colonFault(name) : '');
   const send = async () => {
     const grants = !exists && f.vhost !== '';
     // One request creates the user and its permissions, so a failure leaves neither.
@@ -81,7 +82,7 @@ function AddUser({ known }) {
   return html`
     <${Card} title="Add a user">
       <${Form} send=${send} button=${exists ? 'Replace user' : 'Add user'} danger=${exists} label="Add a user"
-        disabled=${!exists && hiddenSpace(name) !== ''}>
+        disabled=${!exists && faultOfName(name) !== ''}>
         <${Field} label="Username" value=${f.name} set=${setName} required autocomplete="off"
           fault=${nameFault} />
         <${UserFields} values=${f} on=${on} />

@@ -13,6 +13,7 @@ import { useRange, RangePick } from '../ui/period.js';
 import { QueuedChart, RatesChart, DataChart } from '../ui/rates.js';
 import { useFindings } from '../ui/findings.js';
 import { Permissions } from '../ui/permissions.js';
+import { HiddenSpace } from '../ui/user-fields.js';
 import { attempt } from '../ui/dialog.js';
 import { confirmLoss } from '../ui/loss.js';
 import { expected, withBin } from '../ui/bin.js';
@@ -59,7 +60,8 @@ export function VhostPage({ name }) {
   }));
   const remove = () => attempt(async () => askToRemove((await previewOf({ path: `${path}/deletion` })).notes));
   return html`
-    <${Page} title=${name} crumbs=${[['Virtual hosts', '#/vhosts']]} lead=${v?.description} tags=${tagList(v?.tags).map((t) => html`<${Badge}>${t}<//>`)}
+    <${Page} title=${name} crumbs=${[['Virtual hosts', '#/vhosts']]} lead=${v?.description}
+      tags=${html`<${HiddenSpace} name=${name} />${tagList(v?.tags).map((t) => html`<${Badge}>${t}<//>`)}`}
       actions=${html`
         <${RangePick} range=${range} />
         <button type="button" class="btn danger" onClick=${remove} disabled=${v?.protected_from_deletion}><${Icon} name="trash" />Delete virtual host</button>`}>

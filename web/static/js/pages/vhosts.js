@@ -6,11 +6,13 @@ import { usePoll } from '../core/poll.js';
 import { group } from '../core/group.js';
 import { href } from '../core/router.js';
 import { bytes, byteRate, count, rate, rateOf } from '../core/format.js';
+import { faultOfName } from '../domain/names.js';
 import { tagList } from '../domain/users.js';
 import { Page, Card, Empty, State, Badge } from '../ui/parts.js';
 import { LocalList } from '../ui/list.js';
 import { Form, Field, Select } from '../ui/forms.js';
 import { Conflict, useEdit } from '../ui/edit.js';
+import { HiddenSpace } from '../ui/user-fields.js';
 import { say } from '../ui/dialog.js';
 
 // vhostState is the worst state of a virtual host on its nodes.
@@ -23,8 +25,10 @@ function usersOf({ users }) {
   return users.length > 0 ? html`<span class="clip narrow" title=${users.join(', ')}>${users.join(', ')}</span>` : html`<${Badge} tone="warn">No users<//>`;
 }
 
+const nameOf = ({ name }) => html`<a class="strong clip name wrapped" href=${href(['vhosts', name])}>${name}</a><${HiddenSpace} name=${name} />`;
+
 const columns = [
-  { id: 'name', label: 'Name', fixed: true, by: (v) => v.name, cell: (v) => html`<a class="strong clip name wrapped" href=${href(['vhosts', v.name])}>${v.name}</a>` },
+  { id: 'name', label: 'Name', fixed: true, by: (v) => v.name, cell: nameOf },
   { id: 'users', label: 'Users', on: true, cell: usersOf },
   { id: 'state', label: 'State', on: true, by: vhostState, cell: (v) => html`<${State} state=${vhostState(v)} />` },
   { id: 'description', label: 'Description', on: true, by: (v) => v.description, cell: (v) => html`<span class="clip wrapped">${v.description}</span>` },
@@ -63,8 +67,8 @@ function AddVhost({ known }) {
   const exists = Boolean(edit.base);
   const send = async () => {
     const body = { description: f.description, tags: f.tags };
-    const chosen = f.type && f.type !== valuesOf(edit.base).type; // the type that is shown may be the node’s default
-    if (chosen) Object.assign(body, { defaultqueuetype: f.type, default_queue_type: f.type });
+    const chosen = f.type !== valuesOf(edit.base).type; // the type that is shown may be the node’s default
+    if (chosen) Object.assign(body, { default_queue_type: f.type || 'undefined' });
     await edit.save(at('vhosts', f.name), body);
     // The node grants nothing to a user whose permissions come from LDAP or a token.
     const granted = !exists && (await get(at('vhosts', f.name, 'permissions')).catch(() => [])).some((p) => p.user === session()?.name);
@@ -74,9 +78,10 @@ function AddVhost({ known }) {
   };
   return html`
     <${Card} title="Add a virtual host">
-      <${Form} send=${send} button=${exists ? 'Update virtual host' : 'Add virtual host'} label="Add a virtual host">
+      <${Form} send=${send} button=${exists ? 'Update virtual host' : 'Add virtual host'} label="Add a virtual host"
+        disabled=${!exists && faultOfName(name) !== ''}>
         <${Field} label="Name" value=${f.name} set=${setName} required
-          fault=${exists ? 'This virtual host exists, and would be updated' : ''} />
+          fault=${exists ? 'This virtual host exists, and would be updated' : faultOfName(name)} />
         <${Field} label="Description" value=${f.description} set=${on('description')} />
         <${Field} label="Tags" value=${f.tags} set=${on('tags')} hint="Separated by commas" />
         <${Select} label="Default queue type" value=${f.type} set=${on('type')} options=${types} hint="For queues declared without a type" />

@@ -12,17 +12,22 @@ const exactTypes = [...types, ['json', 'JSON']];
 const plainTypes = { number: 'number', ms: 'number', bytes: 'number', boolean: 'boolean', list: 'list' };
 const typeOf = (known) => plainTypes[known?.type] || 'string';
 
+// An empty text means something only as a dead-letter exchange, which is then the default one, or as its routing key.
+const needsValue = (known) => Boolean(known) && !/dead-letter-(exchange|routing-key)$/.test(known.name);
+
 /** Converts rows to an object for the API. Throws a readable error if a value does not match its type. @param {Record<string, any>[]} rows */
 export function toObject(rows) {
   const out = {};
-  for (const { name, value, type, original } of rows) {
-    if (name.trim() !== '') out[name.trim()] = original ?? convert(name, value, type);
+  for (const row of rows) {
+    if (row.name.trim() !== '') out[row.name.trim()] = row.original ?? convert(row);
   }
   return out;
 }
 
-function convert(name, value, type) {
+/** @param {Record<string, any>} row */
+function convert({ name, value, type, required }) {
   const fault = (text) => Object.assign(new Error(`“${name}” ${text}`), { advice: '', reason: '' });
+  if (required && value === '' && type === 'string') throw fault('needs a value');
   switch (type) {
     case 'number': {
       const n = exactNumber(String(value).trim());
@@ -68,9 +73,10 @@ export function ArgumentsEditor({ label, rows, set, offers = [], exact }) {
   const change = (i, patch) => set(rows.map((r, j) => (j === i ? { ...r, ...patch, original: undefined } : r)));
   const add = (k) => {
     const fresh = { name: k.name, value: k.type === 'choice' ? k.choices[0] : k.type === 'boolean' ? 'true' : '', type: typeOf(k) };
+    const required = needsValue(offers.find((o) => o.name === k.name));
     const kept = rows.filter((r) => !k.name || r.name !== '' || r.value !== '');
     focusOn.current = `[aria-label="${k.name ? 'Value' : 'Key'} ${kept.length + 1}"]`;
-    set([...kept, fresh]);
+    set([...kept, { ...fresh, required }]);
   };
   const remove = (i) => {
     focusOn.current = '.key-search input, .chip';
@@ -94,7 +100,10 @@ export function ArgumentsEditor({ label, rows, set, offers = [], exact }) {
 function Pair({ row, n, offers, kinds, change, remove }) {
   const known = offers.find((k) => k.name === row.name);
   const choices = known?.choices || (row.type === 'boolean' ? ['true', 'false'] : null);
-  const rename = (name) => { const k = offers.find((o) => o.name === name); change(k && !row.value ? { name, type: typeOf(k) } : { name }); };
+  const rename = (name) => {
+    const k = offers.find((o) => o.name === name);
+    change({ name, required: needsValue(k), type: k && !row.value ? typeOf(k) : row.type });
+  };
   const example = { list: 'one, two', json: '{"int32": 5}' }[row.type] ?? 'value';
   return html`
     <div class="pair">
@@ -119,7 +128,7 @@ function Pair({ row, n, offers, kinds, change, remove }) {
 // words describes a value's effect, or why it is invalid.
 function words(row, known) {
   try {
-    const value = convert(row.name, row.value, row.type);
+    const value = convert(row);
     if (value < known.minimum) return `The minimum is ${count(known.minimum)}.`;
     if (value > known.maximum) return `The maximum is ${count(known.maximum)}.`;
     return keyOf(row.name) ? `${say(row.name, value)}.` : known.doc;

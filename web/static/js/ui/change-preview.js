@@ -71,6 +71,7 @@ function noteTitle(n) {
     case 'used_by_link': return 'A link depends on it';
     case 'renames': return 'The cluster gets another name';
     case 'same_settings': return `“${n.winner}” already has these settings`;
+    case 'idle_key': return `${n.keys[0]} has no effect on ${plural(n.count, 'queue')}`;
     case 'tie': return `Loses a tie with “${n.winner}”`;
     case 'lower_priority': return `Shadowed by “${n.winner}”`;
     default: return 'The policy has no effect';
@@ -140,6 +141,7 @@ function Entry({ entry: o }) {
         ${o.kind === 'exchange' && html`<${Badge}>exchange<//>`}${' '}
         ${onlyLoses ? html`<span class="muted">${lossOf(o)}</span>` : html`<${Policies} was=${before.policy} will=${o.after.policy} />`}</p>
       <ul>${changed.map((d) => html`<${Setting} key=${d[0]} difference=${d} />`)}
+        ${changed.length === 0 && before.policy !== o.after.policy && html`<li class="muted">None of its settings changes.</li>`}
         ${setsTTL && html`<li class="muted">The TTL applies to messages that arrive afterwards.</li>`}</ul></li>`;
 }
 

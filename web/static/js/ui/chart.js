@@ -1,7 +1,7 @@
 /** A time series chart. Its legend shows the latest values and toggles the curves. Dragging chooses a period. */
 import { html, useEffect, useRef, useMemo } from '../core/dom.js';
 import { usePref } from '../core/prefs.js';
-import { bytes, byteRate, rate, clock, count, duration, short, time } from '../core/format.js';
+import { bytes, byteRate, rate, clock, count, duration, exactRate, short, time } from '../core/format.js';
 import { useTheme } from './theme.js';
 import { Help } from './parts.js';
 import { Icon } from './icons.js';
@@ -131,7 +131,7 @@ export function Chart({ id, title, series, format, empty = 'Nothing to draw yet'
   const broken = data.some((curve) => curve.includes(null));
   const note = range && present.length > 0 && precision(present, range.period.step, exact);
   // The present value says nothing about a period in the past.
-  const figure = (s, i) => (until ? extreme(s, data[i + 1], format) : format(value(s)));
+  const figure = (s, i) => (until ? extreme(s, data[i + 1], inFull(format)) : inFull(format)(value(s)));
   const words = present.map((s, i) => `${s.label} ${figure(s, i)}`).join(', ');
   return html`
     <figure class=${big ? 'card chart big' : 'card chart'}>
@@ -162,6 +162,12 @@ function changesText(changes) {
   const { node, timestamp } = changes.at(-1);
   const when = Date.now() - timestamp < 3600_000 ? clock(timestamp) : time(timestamp);
   return `${changes.length > 1 ? `${changes.length} new leaders, last` : 'New leader'} ${node} at ${when}`;
+}
+
+// inFull returns the format for the legend and the tooltip. Only the axis needs short numbers such as 12.3 k.
+function inFull(format) {
+  if (format === short) return count;
+  return format === rate ? exactRate : format;
 }
 
 const heights = { usual: 190, big: 420 }; // --plot in base.css
@@ -211,7 +217,7 @@ function options(holder, height, series, hidden, format, latest) {
       { ...axis, size: room, space: 34, incrs: steps(format), values: (u, ticks) => ticks.map((t) => format(t)) }],
     series: [{}, ...series.map((s, i) => curve(s, i, series.length < 4, hidden, token))],
     plugins: [
-      tip(series, format, () => latest().events),
+      tip(series, inFull(format), () => latest().events),
       leaderLines(() => latest().marked, token('--muted')),
       eventMarks(() => latest().events, token),
     ],

@@ -14,6 +14,9 @@ const recent = 12 * 3_600_000; // ms within which a time needs no date
 /** Whether every page shows a finding. @param {Record<string, any>} f */
 export const isBanner = (f) => ['closed', 'memory_alarm', 'disk_alarm', 'no_majority', 'node_down'].includes(f.kind);
 
+/** The kinds of findings whose name is not that of an existing queue. */
+export const withoutPage = ['queue_deleted', 'abandoned_queues'];
+
 const pages = { vhost: 'usage', user: 'usage', disk: 'usage', limit: 'limits', link: 'links', node: 'cluster', cluster: 'cluster' };
 
 /** The page that says more about a finding, unless that is about one queue, exchange or client. @param {Record<string, any>} f */
@@ -35,7 +38,7 @@ export const Related = ({ finding }) => (finding.related || []).map((fact) => ht
 
 /** @param {{finding: Record<string, any>}} props */
 export const Since = ({ finding: { since } }) => since > 0 && html`
-  <span class="since" title=${`First seen by this node ${elapsed(since)} ago`}>since ${Date.now() - since < recent ? clock(since) : time(since)}</span>`;
+  <span class="since" title=${`Began ${elapsed(since)} ago, as far as this node knows`}>since ${Date.now() - since < recent ? clock(since) : time(since)}</span>`;
 
 /** @param {{finding: Record<string, any>, title?: *, children?: *}} props with a title, the summary takes the place of the advice */
 export function FindingNote({ finding: f, title, children }) {

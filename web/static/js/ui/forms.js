@@ -1,5 +1,6 @@
 /** Form fields with labels, hints and errors, and a form that submits and shows failures. */
 import { html, cx, useState, useLayoutEffect, useRef, useId } from '../core/dom.js';
+import { withVisibleEnds } from '../domain/names.js';
 import { ErrorNote } from './parts.js';
 
 /**
@@ -35,7 +36,7 @@ export function Select({ label, value, set, options, hint, wide, ...rest }) {
     <div class=${cx('field', wide && 'wide')}>
       <label for=${id}>${label}</label>
       <select id=${id} value=${value} onChange=${(e) => set(e.target.value)} aria-describedby=${hint ? `${id}-h` : undefined} ...${rest}>
-        ${options.map((o) => (Array.isArray(o) ? o : [o, o])).map(([v, text]) => html`<option key=${v} value=${v} selected=${v === value}>${text}</option>`)}
+        ${options.map((o) => (Array.isArray(o) ? o : [o, withVisibleEnds(o)])).map(([v, text]) => html`<option key=${v} value=${v} selected=${v === value}>${text}</option>`)}
       </select>
       ${hint && html`<span class="hint" id=${`${id}-h`}>${hint}</span>`}
     </div>`;

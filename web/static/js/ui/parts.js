@@ -146,3 +146,7 @@ export function Help({ about }) {
       ${open && html`<span role="tooltip" id=${id}>${text}</span>`}
     </span>`;
 }
+
+/** Takes the place of a page's content, if the page needs a virtual host and the user has none. */
+export const NoVhost = () => html`
+  <${Card}><${Empty} icon="user" title="Your user has no virtual host">An administrator can give it permissions in one, on the Users page.<//><//>`;

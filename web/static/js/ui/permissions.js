@@ -17,13 +17,16 @@ import { useVhosts, useNames } from './choices.js';
 const nothing = html`<span class="muted">nothing</span>`;
 const pattern = (key, label) => ({ id: key, label, cell: (p) => (p[key] === '' ? nothing : html`<code class="clip wrapped">${p[key]}</code>`) });
 const patterns = [pattern('configure', 'Configure'), pattern('write', 'Write'), pattern('read', 'Read')];
-const action = (run) => ({
-  id: 'act', label: '', act: true, cell: (p) => html`<button type="button" class="btn danger small" onClick=${() => run(p)}>Clear</button>`,
+const action = (run, whatOf) => ({
+  id: 'act', label: '', act: true,
+  cell: (p) => html`
+    <button type="button" class="btn danger small" aria-label=${`Clear ${whatOf(p)} of ${p.user} in ${p.vhost}`} onClick=${() => run(p)}>Clear</button>`,
 });
+const vhostCell = (p) => html`<a class="strong" href=${href(['vhosts', p.vhost])}>${p.vhost}</a><${HiddenSpace} name=${p.vhost} />`;
 const userCell = (p) => html`<a class="strong" href=${href(['users', p.user])}>${p.user}</a><${HiddenSpace} name=${p.user} />`;
 
 const subject = (of) => (of === 'user'
-  ? { id: 'vhost', label: 'Virtual host', by: (p) => p.vhost, cell: (p) => html`<a class="strong" href=${href(['vhosts', p.vhost])}>${p.vhost}</a>` }
+  ? { id: 'vhost', label: 'Virtual host', by: (p) => p.vhost, cell: vhostCell }
   : { id: 'user', label: 'User', by: (p) => p.user, cell: userCell });
 
 const exchange = { id: 'exchange', label: 'Exchange', cell: (p) => exchangeLabel(p.exchange) };
@@ -39,6 +42,8 @@ const clearTopic = (p) => confirm(withDefinitionKept({
   lost: [`“${p.user}” may then use every routing key on this exchange, as far as its permissions in the virtual host “${p.vhost}” allow.`],
   run: () => del(at('topic-permissions', p.vhost, p.user, exchangeName(p.exchange))), next: refresh,
 }));
+const clearColumn = action(clear, () => 'the permissions');
+const clearTopicColumn = action(clearTopic, (p) => `the topic permissions on ${exchangeLabel(p.exchange)}`);
 
 /**
  * @param {{of: 'user'|'vhost', name: string}} props the user or virtual host whose permissions are shown
@@ -53,14 +58,14 @@ export function Permissions({ of, name }) {
   return html`
     <${Fold} id=${`${of}.permissions`} title="Permissions" count=${poll.data?.length}>
       <${Loaded} poll=${poll}>${(rows) => html`
-        <${SmallTable} label="Permissions" columns=${[subject(of), ...patterns, action(clear)]} rows=${rows} stacks
+        <${SmallTable} label="Permissions" columns=${[subject(of), ...patterns, clearColumn]} rows=${rows} stacks
           keyOf=${(p) => `${p.user} ${p.vhost}`} empty=${none} />`}<//>
       <${SetPermission} of=${of} name=${name} rows=${poll.data} />
     <//>
     <${Fold} id=${`${of}.topic`} title="Topic permissions" count=${topic.data?.length} open=${false}>
       <p class="muted prose">They restrict the routing keys allowed on a topic exchange. Without an entry, all keys are allowed.</p>
       <${Loaded} poll=${topic}>${(rows) => html`
-        <${SmallTable} label="Topic permissions" columns=${[subject(of), exchange, ...patterns.slice(1), action(clearTopic)]} rows=${rows} stacks
+        <${SmallTable} label="Topic permissions" columns=${[subject(of), exchange, ...patterns.slice(1), clearTopicColumn]} rows=${rows} stacks
           keyOf=${(p) => `${p.user} ${p.vhost} ${p.exchange}`} empty=${html`<p class="muted">None are set.</p>`} />`}<//>
       <${SetTopic} of=${of} name=${name} rows=${topic.data} />
     <//>`;
@@ -71,7 +76,7 @@ function Other({ of, value, set }) {
   const users = usePoll(of === 'vhost' ? '/users?columns=name' : null, { once: true });
   const names = of === 'user' ? vhosts : (users.data || []).map((u) => u.name);
   if (of === 'vhost' && !value && names.length) set(names[0]);
-  return html`<${Select} label=${of === 'user' ? 'Virtual host' : 'User'} value=${value} set=${set} options=${names.map((n) => [n, n === n.trim() ? n : `“${n}”`])} />`;
+  return html`<${Select} label=${of === 'user' ? 'Virtual host' : 'User'} value=${value} set=${set} options=${names} />`;
 }
 
 const whose = (of, name, other) => (of === 'user' ? [other, name] : [name, other]);

@@ -1,11 +1,12 @@
 /** The frame around every page: navigation, and a header with search, virtual host, refresh, theme and user. */
 import { html, cx, useState, useEffect, useLayoutEffect, createContext, useContext, useMemo } from '../core/dom.js';
-import { useSession, leave, may } from '../core/session.js';
+import { useSession, followTags, leave, may } from '../core/session.js';
 import { usePoll, paces, pulse, refresh } from '../core/poll.js';
 import { keep } from '../core/live.js';
 import { usePref, setPref } from '../core/prefs.js';
 import { href, go, useRoute } from '../core/router.js';
 import { clock, plural } from '../core/format.js';
+import { withVisibleEnds } from '../domain/names.js';
 import { Icon, Logo } from './icons.js';
 import { useTheme, flipTheme } from './theme.js';
 import { ask } from './dialog.js';
@@ -20,6 +21,7 @@ const Place = createContext(null);
  * @typedef {object} Place context that every page can read
  * @property {string[]} vhosts names of the virtual hosts
  * @property {boolean} several whether there is more than one
+ * @property {boolean} hasNone whether it is known that the user has none
  * @property {string} vhost the chosen one, '' is all
  * @property {boolean} clustered whether more than one node is running
  * @property {{vhost: string, node: string, state: string}[]} down virtual hosts that are not running on a node
@@ -41,7 +43,8 @@ function useScopeOf(chosen) {
     const exists = !poll.data || vhosts.includes(chosen); // assumed until loaded, so that a list is requested only once
     const states = (poll.data || []).flatMap((v) => Object.entries(v.cluster_state || {}).map(([node, state]) => ({ vhost: v.name, node, state })));
     return {
-      vhosts, several: vhosts.length > 1, vhost: exists ? chosen : '', clustered: new Set(states.map((s) => s.node)).size > 1,
+      vhosts, several: vhosts.length > 1, hasNone: poll.data?.length === 0, vhost: exists ? chosen : '',
+      clustered: new Set(states.map((s) => s.node)).size > 1,
       down: states.filter((s) => s.state !== 'running'), overview: overview || {},
     };
   }, [poll.data, overview, chosen]);
@@ -89,6 +92,8 @@ export function Shell({ children }) {
   const [pace] = usePref('refresh', 'live');
   useEffect(() => (pace === 'live' ? keep() : undefined), [pace]);
   useEffect(() => setOpen(false), [route.key]);
+  const whoami = usePoll('/whoami', seldom).data;
+  useEffect(() => followTags(whoami), [whoami]);
   useKeys();
   return html`
     <${Place.Provider} value=${place}><${FindingsContext.Provider} value=${findings}>
@@ -147,7 +152,7 @@ const Scope = ({ vhosts, vhost }) => html`
   <label class="vhost-pick"><span class="hide-s">Scope</span>
     <select aria-label="Scope" title="Filter lists by virtual host" value=${vhost} onChange=${(e) => setPref('vhost', e.target.value)}>
       <option value="" selected=${vhost === ''}>All virtual hosts</option>
-      ${vhosts.map((v) => html`<option key=${v} value=${v} selected=${v === vhost}>${v}</option>`)}
+      ${vhosts.map((v) => html`<option key=${v} value=${v} selected=${v === vhost}>${withVisibleEnds(v)}</option>`)}
     </select></label>`;
 
 function Bar({ place, user, menu, open }) {

@@ -10,12 +10,13 @@ const maxExchanges = 500; // one API page
 const maxSteps = 30; // exchanges followed from the selected one
 const rest = 20; // the pause between two fetches, as a multiple of the time that one takes
 const queueColumns = 'name,messages_ready,arguments,effective_policy_definition';
+const exchangeColumns = 'name,type,arguments,policy';
 const bindingColumns = query({ columns: 'source,destination,destination_type,routing_key' });
 
 /**
  * @typedef {object} TopologyData
  * @property {string} vhost
- * @property {Record<string, any>[]} exchanges the first 500
+ * @property {Record<string, any>[]} exchanges the first 500, each with the name of its alternate exchange, if any
  * @property {Record<string, any>[]} bindings except those of the default exchange
  * @property {Record<string, any>[]} queues the first ones
  * @property {number} total how many queues there are
@@ -42,16 +43,24 @@ async function walk(vhost, starts, signal) {
   return bindings;
 }
 
+// addAlternates gives each exchange the name of its alternate exchange. An argument wins over a policy.
+async function addAlternates(vhost, exchanges, signal) {
+  const key = 'alternate-exchange';
+  const policies = exchanges.some((x) => x.policy) ? await get(at('policies', vhost), { signal }) : [];
+  for (const x of exchanges) x.alternate = x.arguments?.[key] ?? policies.find((p) => p.name === x.policy)?.definition[key];
+}
+
 async function fetchTopology(vhost, starts, boxes, signal) {
   const [start] = starts;
   const [queues, page] = await Promise.all([
     first('queues', vhost, boxes, queueColumns, signal),
-    first('exchanges', vhost, maxExchanges, 'name,type', signal),
+    first('exchanges', vhost, maxExchanges, exchangeColumns, signal),
   ]);
   const exchanges = page.items;
   if (start && !exchanges.some((x) => x.name === start)) {
-    exchanges.push(await get(at('exchanges', vhost, start) + query({ columns: 'name,type' }), { signal }));
+    exchanges.push(await get(at('exchanges', vhost, start) + query({ columns: exchangeColumns }), { signal }));
   }
+  await addAlternates(vhost, exchanges, signal);
   const total = queues.total_count;
   const large = total > small;
   let bindings = [];

@@ -1,10 +1,11 @@
 /** Password and tags of a user, for adding and updating. */
 import { html } from '../core/dom.js';
-import { tagWords, allowed, hiddenSpace, tagList } from '../domain/users.js';
+import { hiddenSpace } from '../domain/names.js';
+import { tagWords, allowed, tagList } from '../domain/users.js';
 import { Field, Select } from './forms.js';
 import { Badge } from './parts.js';
 
-/** Marks a user's name that looks like another, because it has a space at an end. @param {{name: string}} props */
+/** Marks a name that looks like another, because it has a space at an end. @param {{name: string}} props */
 export const HiddenSpace = ({ name }) => hiddenSpace(name) && html`<span> <${Badge} tone="warn">${hiddenSpace(name)}<//></span>`;
 
 const keep = ['keep', 'Keep the current password'];
