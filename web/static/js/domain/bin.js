@@ -94,7 +94,7 @@ export function settingsOf(o) {
  * Counts some definitions by their types, as in: 5 bindings, 1 policy.
  * @param {ChangedObject[]} objects
  */
-export function typesOf(objects) {
+function typesOf(objects) {
   /** @type {Map<string, number>} */
   const counts = new Map();
   for (const o of objects) counts.set(o.type, (counts.get(o.type) ?? 0) + 1);
