@@ -89,7 +89,7 @@ func TestPause_KeepsTheCounts(t *testing.T) {
 	s.Ask("DELETE", "/api/shovels/vhost/%2F/a", "") // now another node has the fewest links
 	hasMoved := func(state string, n int) {
 		t.Helper()
-		s.awaitStatus("s", "is "+state+" and has moved "+strconv.Itoa(n), func(st shovelStatus) bool { return st.State == state && int(st.Forwarded) == n })
+		s.awaitStatus("s", "is "+state+" and has moved "+strconv.Itoa(n), func(st shovelStatus) bool { return st.State == state && st.Forwarded == n })
 	}
 	s.send("", "s.in", 0, 10)
 	hasMoved("running", 10)
