@@ -72,7 +72,7 @@ func exchangeUnbindCommand() *cobra.Command {
 		Use:   "unbind EXCHANGE DESTINATION [KEY]",
 		Short: "Remove a binding",
 		Long: "Remove the binding with the routing key KEY. The messages that are in the queue stay.\n" +
-			"The command asks if it is the last binding of a durable queue, or if a queue would lose its dead-letter route.",
+			"The command asks first if that is the last binding of a durable queue, or if a queue would lose\nits dead-letter route.",
 		Example: `  amqpd exchange unbind events orders 'order.*'
   amqpd exchange unbind by-header eu --arg x-match=all --arg region=eu`,
 	})), connected(x.unbind))

@@ -28,9 +28,10 @@ import (
 
 const findHelp = `Say where the messages are that match, or how, when and through whom they have left.
 
-The command searches the queues, delayed exchanges and streams of a virtual host, and the bins of all
-nodes. It changes nothing, and fails if it could not search a place. With --fate, --since or --until it
-searches only the bins. Acknowledged messages are kept only under a policy with bin-keeps=all.`
+The command searches the queues, delayed exchanges and streams of a virtual host, and the bins of
+all nodes. It changes nothing, and fails if it could not search a place. With --fate, --since or
+--until it searches only the bins. Acknowledged messages are kept only under a policy with
+bin-keeps=all.`
 
 // finder is amqpd find, with its flags.
 type finder struct {
