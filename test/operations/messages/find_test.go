@@ -106,9 +106,11 @@ func TestFind_GivesTheLedgersFateThroughFailovers(t *testing.T) {
 	isFound, acked, history := map[string]bool{}, map[string]int{}, ""
 	for _, m := range result.Messages {
 		isFound[m.Payload] = true
+		// A new leader learns the last acknowledgements before a crash from the consumer's node, without the consumer's name.
+		hasRightUser := m.User == "guest" || (m.User == "" && book.mayBeGap[m.Payload])
 		switch {
 		case m.Place == "queue" && (book.fates[m.Payload] == "" || book.mayBeGap[m.Payload]):
-		case m.Place != "bin" || m.Fate != book.fates[m.Payload] || m.User != "guest":
+		case m.Place != "bin" || m.Fate != book.fates[m.Payload] || !hasRightUser:
 			t.Fatalf("the match is %+v, but the ledger has %q", m, book.fates[m.Payload])
 		case m.Fate == "acked":
 			acked[m.Payload]++
@@ -143,7 +145,7 @@ func TestFind_GivesTheLedgersFateThroughFailovers(t *testing.T) {
 	must.Equal(t, len(replayed), len(acked))
 	for id, count := range acked {
 		if replayed[id] != count {
-			t.Fatalf("the message %s was acknowledged %d times, and has returned %d times", id, count, replayed[id])
+			t.Fatalf("the message %s has %d acknowledged matches, and has returned %d times", id, count, replayed[id])
 		}
 	}
 }
