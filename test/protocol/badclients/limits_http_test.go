@@ -301,6 +301,9 @@ var freeText = map[string]bool{
 	"PUT /api/vhosts/{vhost} name": true, "PUT /api/cluster-name name": true, "PUT /api/users/{user} name": true,
 	"PUT /api/standbys/{id} name":     true,
 	"POST /api/backup/increment name": true, // the key of a copy, which the node only looks up
+
+	"POST /api/auth/hash_password name": true, // a password
+	"POST /api/bin/forget/{vhost} name": true, // a text to search for
 }
 
 // ready creates the objects that the paths refer to, which the previous route may have deleted.
