@@ -27,7 +27,7 @@ type Actor struct {
 	Operator bool
 	// Operation is what the action is one step of, if anything.
 	Operation Operation
-	// Request is the same for all changes that one request makes, so that they form one removal in the bin. It may be "".
+	// Request is the same for all changes that one request makes, so that those changes form one removal in the bin. Request may be "".
 	Request string
 	// Destroys is the number of messages that the requester has counted in a virtual host that it deletes. The broker itself
 	// knows only those of its own node.

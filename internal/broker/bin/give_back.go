@@ -365,9 +365,9 @@ func (u *undo) conclude(p *part, entries []store.Entry, list []archive.Message, 
 	}
 }
 
-// withoutRolledBack returns the entries that may go back. It drops the undecided messages whose rollback was confirmed since
-// they left their queue, and returns their numbers too. If a node does not answer, it may know of a rollback, so all undecided
-// messages stay in the bin.
+// withoutRolledBack returns the entries that may go back. An undecided message is dropped if its rollback was confirmed after
+// the message left the queue, and dropped has the sequence numbers of such messages. A node that does not answer may know of a
+// rollback, so all undecided messages then stay in the bin.
 func (u *undo) withoutRolledBack(p *part, entries []store.Entry) (rest []store.Entry, dropped []uint64) {
 	var facts []Fact
 	for _, e := range entries {

@@ -31,7 +31,7 @@ import (
 // it, which may belong to another virtual host. A transient message has a number but no entry. A removal of only such messages
 // writes nothing, unless it has deleted a durable queue.
 //
-// Release 0.10.0 drops the entries that it does not know, so a node that returns to it loses its histories and its edits, and nothing else.
+// Release 0.10.0 drops unknown entries, so a node that returns to that release loses the histories and the edits, and nothing else.
 const (
 	recordEntry = iota + 1
 	blockNote

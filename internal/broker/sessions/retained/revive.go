@@ -17,8 +17,8 @@ func (x *Table) isKept(s tableScope) bool {
 	return s.kind == KindMessage && x.host.KeepsDeleted(Vhost{s.vhost, s.birth})
 }
 
-// Revive copies the retained messages of a deleted virtual host to the one that takes its place, and returns their number. It
-// leaves out the topics that the new virtual host has had, so a second call, on this node or on another, copies nothing twice.
+// Revive copies the retained messages of a deleted virtual host to a new virtual host, and returns the number of copies. Revive
+// leaves out the topics that the new virtual host has had, so a second call, on any node, copies nothing twice.
 func (x *Table) Revive(deleted, to Vhost) (copied int64, err error) {
 	from, scope := deleted.scope(KindMessage), to.scope(KindMessage)
 	if deleted == to || x.entries.Usage(from).Entries == 0 {

@@ -80,7 +80,7 @@ function flatten(settings) {
 }
 
 /**
- * Lists the settings of a definition as they were and as they are. It leaves out those of a binding that its label has already.
+ * Lists a definition's settings with their former and present values. For a binding, the settings in the label are left out.
  * @param {ChangedObject} o @returns {{name: string, was: string, is: string}[]}
  */
 export function settingsOf(o) {

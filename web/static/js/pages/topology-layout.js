@@ -24,7 +24,8 @@ const rows = (names) => new Map(names.map((name, i) => [name, i]));
 // setting returns a queue's dead-letter setting. An argument wins over a policy.
 const setting = (q, key) => q.arguments?.[`x-dead-letter-${key}`] ?? q.effective_policy_definition?.[`dead-letter-${key}`];
 
-// exchangesOf returns the exchanges to draw: those with bindings or dead letters, alternate ones, those on the path, and user-declared ones.
+// exchangesOf returns the exchanges to draw. An exchange is drawn if a user has declared it, or if a binding, a dead-letter route,
+// an alternate exchange or the path uses the exchange.
 function exchangesOf({ exchanges, bindings, queues }, path) {
   const bound = new Set(queues.map((q) => setting(q, 'exchange')).filter(Boolean));
   for (const x of exchanges.filter((one) => one.alternate)) bound.add(x.name).add(x.alternate);
