@@ -84,6 +84,22 @@ func TestLinks_AddNeverReplacesAndEditWorksByKeyboard(t *testing.T) {
 	n.shows("/parameters/shovel/%2F/far", `"src-queue":"in"`)
 }
 
+func TestLinks_AnUpstreamIsEditedByKeyboard(t *testing.T) {
+	n := start(t)
+	n.must(http.MethodPut, "/parameters/federation-upstream/%2F/east", map[string]any{"value": map[string]any{"uri": "amqp://" + n.Addr, "exchange": "orders"}})
+	p := n.asGuest()
+	p.visit("links")
+	p.enter("Edit upstream east")
+	p.holdsValue("amqp://" + n.Addr)
+	p.inspect("upstream-edit", "")
+	p.tabTo("the hops", func(f focused) bool { return f.Name == "Maximum hops" })
+	p.keys("3" + kb.Enter)
+	p.closesDialog()
+	p.hasFocus("Edit upstream east")
+	n.shows("/parameters/federation-upstream/%2F/east", `"max-hops":3`)
+	n.shows("/parameters/federation-upstream/%2F/east", `"exchange":"orders"`)
+}
+
 func TestDefinitions_PlanSaysWhichShovelsWillNotRun(t *testing.T) {
 	n := start(t)
 	n.shovel("resting", "src-queue", "in", "dest-queue", "out")

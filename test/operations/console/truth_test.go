@@ -146,6 +146,7 @@ func TestTruth_TopologyDrawsAlternateExchanges(t *testing.T) {
 	}
 	lines("path.alternate", "mail passes what it cannot route to amq.fanout; orders passes what it cannot route to rest")
 	p.viewer(t)("topology-alternate")
-	p.fill("Published to", "orders (direct)")
+	p.tabTo("the exchange", func(f focused) bool { return f.Name == "Published to" })
+	p.keys("orders")
 	lines("path.alternate:not(.dim)", "orders passes what it cannot route to rest")
 }
